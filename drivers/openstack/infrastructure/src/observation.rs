@@ -15,6 +15,13 @@ pub(crate) enum Health {
     Deleting,
 }
 
+impl Health {
+    /// Whether it is a server's status that returns to `ACTIVE` by itself.
+    pub(crate) fn is_interruption(&self) -> bool {
+        matches!(self, Self::Busy(status) if ["REBOOT", "HARD_REBOOT", "MIGRATING"].contains(&status.as_str()))
+    }
+}
+
 /// An ingress rule in a form in which equivalent rules are equal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Permission {

@@ -73,6 +73,8 @@ pub struct Addresses {
 pub struct NodeReport {
     /// The server's stage.
     pub stage: Stage,
+    /// Whether the server is [`Stage::Down`] only until Nova has rebooted or moved it.
+    pub will_return: bool,
     /// The server's ID.
     pub server: Option<String>,
     /// The port's addresses.
@@ -161,8 +163,14 @@ impl Facts<'_> {
             floating: self.address(&Role::Address(node.clone())),
             ipv6: self.ipv6_address(&port),
         };
-        let server = self.ledger.live(&Role::Server(node.clone())).and_then(|entry| entry.id.clone());
-        NodeReport { stage: self.stage(node), server, addresses }
+        let entry = self.ledger.live(&Role::Server(node.clone()));
+        let resource = entry.and_then(|entry| self.observation.resource(entry));
+        NodeReport {
+            stage: self.stage(node),
+            will_return: resource.is_some_and(|server| server.health.is_interruption()),
+            server: entry.and_then(|entry| entry.id.clone()),
+            addresses,
+        }
     }
 
     fn stage(&self, node: &NodeId) -> Stage {

@@ -35,13 +35,13 @@ impl State {
             let Some(node) = report.nodes.get(id) else { continue };
             keep_known(&mut slot.addresses, &node.addresses);
             slot.stage = node.stage;
-            if node.stage == Stage::Running {
+            if node.stage == Stage::Running || node.will_return {
                 slot.running_ms.get_or_insert(now_ms);
             }
         }
         self.update_avoided_zones(now_ms);
         if pending.is_empty() {
-            self.fail_blocked_nodes(&report.problems);
+            self.fail_blocked_nodes(report);
         }
     }
 
@@ -66,15 +66,19 @@ impl State {
     }
 
     /// After a settled pass, a node that still lacks a resource will not get it.
-    fn fail_blocked_nodes(&mut self, problems: &[Problem]) {
+    fn fail_blocked_nodes(&mut self, report: &Report) {
         let has_endpoint = self.endpoint().is_some();
         for slot in self.slots.values_mut().filter(|slot| slot.boot == Boot::Waiting) {
+            // Its boot resumes. The boot timeout ends the wait for a server that does not return.
+            if report.nodes.get(&slot.id).is_some_and(|node| node.will_return) {
+                continue;
+            }
             let has_floating_ip = !slot.machine.node.floating_ip || slot.addresses.floating.is_some();
             let is_built = slot.stage == Stage::Running && has_floating_ip;
             // The rest of such a successor is built only when its predecessor has gone.
             let has_its_port = slot.overlap() == Some(Overlap::Port) && slot.addresses.fixed.is_some();
             if !has_endpoint || !(is_built || has_its_port) {
-                slot.boot = Boot::Failed(cause(&slot.id, problems));
+                slot.boot = Boot::Failed(cause(&slot.id, &report.problems));
             }
         }
     }

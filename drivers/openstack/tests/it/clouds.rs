@@ -1,7 +1,9 @@
 //! Clouds that differ from DevStack's defaults.
 
+use drivers_core::{Error, Mark};
 use serde_json::json;
 use testkit::backend::cloud::{Endpoint, Quirk, Service};
+use uuid::Uuid;
 
 use super::{
     replace,
@@ -171,4 +173,30 @@ async fn a_router_without_a_gateway_keeps_a_master_unless_it_has_another_way_out
     interface["fixed_ips"] = json!([{"subnet_id": "of the members", "ip_address": "192.0.2.1"}]);
     world.backend.cloud(|cloud| cloud.resources.all("ports").push(interface));
     replace(&mut world, "master-000001").await.unwrap();
+}
+
+#[tokio::test]
+async fn a_creation_waits_for_a_server_that_reboots_or_migrates_but_not_for_ever() {
+    for (status, passes, is_awaited) in
+        [("HARD_REBOOT", 20, true), ("MIGRATING", 20, true), ("SHUTOFF", 20, false), ("REBOOT", 400, false)]
+    {
+        let mut world = World::new(1, 0).await;
+        world.nodes_join = false;
+        let mark = Mark { cluster: world.desired.id, epoch: 1, operation: Uuid::from_u128(1).into() };
+        let mut failure = None;
+        for pass in 0..20 + passes {
+            world.store.log().now_ms += 10_000;
+            if pass >= 20 {
+                let id = world.ids("servers")[0].as_str().unwrap().to_owned();
+                world.backend.cloud(|cloud| {
+                    cloud.resources.find_mut("servers", &id).unwrap()["status"] = json!(status)
+                });
+            }
+            failure = world.driver.create(&mark, &world.desired).await.err().filter(Error::is_final);
+            if failure.is_some() {
+                break;
+            }
+        }
+        assert_eq!(failure.is_none(), is_awaited, "{status}: {failure:?}");
+    }
 }
