@@ -12,7 +12,7 @@ use crate::{
 
 pub(super) fn problem(image: &str, distro: &str) -> String {
     format!(
-        "the image {} has os_distro={distro}, which has no cloud-init to boot a node; {}",
+        "the image {}, with os_distro={distro}, has no cloud-init to boot a node; {}",
         shortened(image),
         glance::CLOUD_INIT_REMEDY
     )

@@ -59,6 +59,8 @@ pub(super) enum Resolved {
         id: String,
         distro: String,
         kube_version: Option<KubeVersion>,
+        /// Whether its property `kube_version` is set, but is no version.
+        has_odd_version: bool,
         has_keepalived: bool,
         lacks_cloud_init: bool,
     },
@@ -223,10 +225,18 @@ impl Reference<'_> {
 /// Returns `None` for an image without `os_distro`.
 fn image(image: glance::Image) -> Option<Resolved> {
     let kube_version = image.kube_version.as_deref().and_then(KubeVersion::parse);
+    let has_odd_version = image.kube_version.is_some() && kube_version.is_none();
     let has_keepalived = image.has_keepalived();
     let lacks_cloud_init = image.lacks_cloud_init();
     let distro = image.os_distro.filter(|distro| !distro.is_empty())?;
-    Some(Resolved::Image { id: image.id, distro, kube_version, has_keepalived, lacks_cloud_init })
+    Some(Resolved::Image {
+        id: image.id,
+        distro,
+        kube_version,
+        has_odd_version,
+        has_keepalived,
+        lacks_cloud_init,
+    })
 }
 
 fn extra_network(network: Network) -> Option<Resolved> {

@@ -16,6 +16,9 @@ use crate::{
     rest::{call::Call, decode::fields::shortened},
 };
 
+const ODD_VERSION: &str = "its image's property kube_version is no version such as v1.36.3, so versions and \
+                           options are not checked";
+
 /// The label that gives nodes a root volume instead of the flavor's disk.
 const ROOT_VOLUME: &str = labels::BOOT_VOLUME_SIZE.name;
 
@@ -112,11 +115,20 @@ pub(crate) async fn template(
         let results = Box::pin(lookups.resolve(call.requester(), &references)).await?;
         for (reference, resolved) in references.iter().zip(results) {
             match resolved {
-                Resolved::Image { distro: found, lacks_cloud_init, .. } => {
-                    // Its clusters may get a driver that boots no server.
+                Resolved::Image {
+                    distro: found, kube_version, has_odd_version, lacks_cloud_init, ..
+                } => {
+                    let warn =
+                        |problem: &str| call.warn(&format!("template {}: {problem}", shortened(&spec.name)));
+                    // Its clusters may get a driver that boots no server, or other labels.
                     if lacks_cloud_init {
-                        let problem = cloud_init::problem(reference.ident(), &found);
-                        call.warn(&format!("template {}: {problem}", shortened(&spec.name)));
+                        warn(&cloud_init::problem(reference.ident(), &found));
+                    }
+                    if has_odd_version {
+                        warn(ODD_VERSION);
+                    }
+                    if let Some(problem) = kube_version.and_then(|version| removed_option(spec, version)) {
+                        warn(&problem);
                     }
                     distro = Some(found);
                 }
@@ -247,4 +259,10 @@ fn diskless(flavor: &str) -> Error {
     Error::invalid(format!(
         "the flavor {flavor} has no root disk; choose a flavor with one, or set the label {ROOT_VOLUME}"
     ))
+}
+
+/// Describes the first option of a template that its image's version lacks.
+fn removed_option(spec: &TemplateSpec, version: KubeVersion) -> Option<String> {
+    let removed = labels::removed_flags(&spec.labels, labels::Component::OF_MASTERS, version);
+    removed.first().map(|option| format!("the label {} has {option}", option.label))
 }

@@ -687,7 +687,9 @@ async fn an_image_without_cloud_init_is_refused_for_every_new_node() {
     let bed = kubernetes().await;
     let images = [
         json!({ "id": "flat", "name": "flat", "os_distro": "Flatcar" }),
-        json!({ "id": "named", "name": "named", "os_distro": "fedora-coreos", "cloud_init": "true" }),
+        json!({ "id": "named", "name": "named", "os_distro": "fedora-coreos", "cloud_init": "Yes" }),
+        json!({ "id": "spelled", "name": "spelled", "os_distro": "fedora_coreos" }),
+        json!({ "id": "bare", "name": "bare", "os_distro": "ubuntu", "cloud_init": "false" }),
     ];
     for image in images {
         let fields = json!({ "name": image["id"], "coe": "kubernetes", "image_id": image["id"], "docker_volume_size": 5 });
@@ -697,7 +699,9 @@ async fn an_image_without_cloud_init_is_refused_for_every_new_node() {
     let create = async |template: &str| {
         bed.change("/v1/clusters", &json!({ "name": "c", "cluster_template_id": template })).await
     };
-    refused(create("flat").await, 400, "no cloud-init");
+    for template in ["flat", "spelled", "bare"] {
+        refused(create(template).await, 400, "no cloud-init");
+    }
     create("named").await.is(202);
     refused(bed.upgrade("flat", None).await, 400, "no cloud-init");
     let group = json!({ "name": "more", "image_id": "flat" });

@@ -439,7 +439,8 @@ fn a_worker_fails_unless_it_runs_a_pod_that_its_cluster_admits() {
             "ctr",
             &format!("case \"$*\" in *tasks*) echo 'id 7 RUNNING' ;; *=={running}) echo id ;; esac"),
         );
-        let pods = format!("case \"$*\" in *k8s-app*) echo calico-node-a {agent} ;; *) echo {admitted} ;; esac");
+        let pods =
+            format!("case \"$*\" in *k8s-app*) echo calico-node-a {agent} ;; *) echo {admitted} ;; esac");
         node.stub("kubectl", &pods);
         node.stub(
             "journalctl",

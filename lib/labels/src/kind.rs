@@ -72,7 +72,8 @@ pub enum Kind {
     Registry,
     #[display(
         "1 to {MAX_ITEMS} pairs of a registry and its mirror's URL, such as \
-         docker.io=https://mirror.example.org, separated by commas or spaces"
+         docker.io=https://mirror.example.org, separated by commas or spaces; each registry once, with hosts \
+         as lower-case names or IPv4 addresses, and without credentials"
     )]
     Mirrors,
     #[display("a Kubernetes version, such as v1.36.3")]

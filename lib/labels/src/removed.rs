@@ -1,12 +1,13 @@
 //! The flags that Kubernetes has removed. A component exits if it is given one.
 //!
-//! The table begins with 1.31, and has only removals that were seen in a program or a changelog.
+//! Of the removals before 1.31, the table has only those that Magnum's templates are likely to meet.
 
 use derive_more::Display;
 use model::cluster::skew::KubeVersion;
 
 use crate::{
-    KUBEAPI_OPTIONS, KUBECONTROLLER_OPTIONS, KUBELET_OPTIONS, KUBESCHEDULER_OPTIONS, Label, Labels, flags,
+    ADMISSION_CONTROL_LIST, KUBEAPI_OPTIONS, KUBECONTROLLER_OPTIONS, KUBELET_OPTIONS, KUBESCHEDULER_OPTIONS,
+    Label, Labels, flags,
 };
 
 /// A program of Kubernetes whose flags a label sets.
@@ -31,7 +32,33 @@ struct Removal {
     flags: &'static str,
 }
 
+/// Those of klog.
+const LOG_FLAGS: &str = "alsologtostderr log-dir log-file logtostderr";
+
+/// Admission plugins, with the first minor version that lacks them.
+const REMOVED_PLUGINS: [(&str, u16); 3] =
+    [("PodSecurityPolicy", 25), ("SecurityContextDeny", 30), ("PersistentVolumeLabel", 31)];
+
 const REMOVALS: &[Removal] = &[
+    Removal {
+        component: Component::Kubelet,
+        minor: 24,
+        flags: "cni-bin-dir cni-conf-dir docker-endpoint dynamic-config-dir image-pull-progress-deadline \
+                network-plugin",
+    },
+    Removal { component: Component::ApiServer, minor: 24, flags: "insecure-bind-address insecure-port" },
+    Removal { component: Component::ControllerManager, minor: 24, flags: "address port" },
+    Removal { component: Component::Scheduler, minor: 24, flags: "address port" },
+    Removal { component: Component::Kubelet, minor: 26, flags: LOG_FLAGS },
+    Removal { component: Component::ApiServer, minor: 26, flags: LOG_FLAGS },
+    Removal { component: Component::ControllerManager, minor: 26, flags: LOG_FLAGS },
+    Removal { component: Component::Scheduler, minor: 26, flags: LOG_FLAGS },
+    Removal { component: Component::Kubelet, minor: 27, flags: "container-runtime" },
+    Removal {
+        component: Component::ControllerManager,
+        minor: 27,
+        flags: "enable-taint-manager pod-eviction-timeout",
+    },
     Removal { component: Component::ApiServer, minor: 33, flags: "cloud-config cloud-provider" },
     Removal { component: Component::Kubelet, minor: 34, flags: "cloud-config register-schedulable" },
     Removal { component: Component::Kubelet, minor: 35, flags: "pod-infra-container-image" },
@@ -47,13 +74,13 @@ const REMOVALS: &[Removal] = &[
     },
 ];
 
-/// A flag in a label that would keep a component from starting.
+/// A flag or an admission plugin in a label that would keep a component from starting.
 #[derive(Debug, Display)]
-#[display("--{flag}, which the {component} lacks from Kubernetes v1.{minor} on")]
+#[display("{name}, which the {component} lacks from Kubernetes v1.{minor} on")]
 pub struct RemovedFlag {
     /// The label's name.
     pub label: &'static str,
-    flag: String,
+    name: String,
     component: Component,
     minor: u16,
 }
@@ -95,8 +122,29 @@ pub fn removed_flags(labels: &Labels, components: &[Component], version: KubeVer
         // The driver reports a label that cannot be parsed.
         for (flag, _) in label.given(labels).and_then(flags).unwrap_or_default() {
             if let Some(removal) = component.removal(&flag, version) {
-                found.push(RemovedFlag { label: label.name, flag, component, minor: removal.minor });
+                let name = format!("--{flag}");
+                found.push(RemovedFlag { label: label.name, name, component, minor: removal.minor });
             }
+        }
+    }
+    if components.contains(&Component::ApiServer) {
+        found.extend(removed_plugins(labels, version));
+    }
+    found
+}
+
+fn removed_plugins(labels: &Labels, version: KubeVersion) -> Vec<RemovedFlag> {
+    let listed = ADMISSION_CONTROL_LIST.given(labels).unwrap_or_default();
+    let mut found = Vec::new();
+    for (plugin, minor) in REMOVED_PLUGINS {
+        if version.is_at_least(1, minor) && listed.split([',', ' ']).any(|name| name == plugin) {
+            let label = ADMISSION_CONTROL_LIST.name;
+            found.push(RemovedFlag {
+                label,
+                name: plugin.to_owned(),
+                component: Component::ApiServer,
+                minor,
+            });
         }
     }
     found
@@ -123,6 +171,19 @@ mod tests {
         assert_eq!(kubelet("--boot_id_file /a", "v1.36.3"), None);
         assert!(kubelet("--boot_id_file /a", "v1.38.0").is_some());
         assert_eq!(kubelet("--housekeeping-interval=5s --cloud-provider=external", "v1.38.0"), None);
+    }
+
+    #[test]
+    fn the_options_of_old_templates_are_known() {
+        for (label, options) in [
+            ("kubelet_options", "--network-plugin=cni"),
+            ("kubeapi_options", "--insecure-port=0"),
+            ("kubescheduler_options", "--logtostderr=true"),
+            ("admission_control_list", "NodeRestriction,PodSecurityPolicy"),
+        ] {
+            assert!(refusal(label, options, Component::OF_MASTERS, "v1.35.6").is_some(), "{options}");
+            assert_eq!(refusal(label, options, Component::OF_MASTERS, "v1.20.5"), None);
+        }
     }
 
     #[test]

@@ -12,7 +12,8 @@ use crate::{
 };
 
 /// The values of `os_distro` whose images boot with Ignition or with an agent of their own.
-const WITHOUT_CLOUD_INIT: [&str; 5] = ["fedora-coreos", "coreos", "rhcos", "flatcar", "talos"];
+const WITHOUT_CLOUD_INIT: [&str; 7] =
+    ["fedora-coreos", "fcos", "coreos", "rhcos", "flatcar", "talos", "windows"];
 
 /// The advice for an image that [lacks cloud-init](Image::lacks_cloud_init).
 pub const CLOUD_INIT_REMEDY: &str = "use an image with cloud-init and kubeadm, such as one of Debian or Ubuntu, \
@@ -67,11 +68,13 @@ impl Image {
     /// Whether its distribution is known to have no cloud-init. The property `cloud_init` overrides that,
     /// because some dashboards list only images that claim to be `fedora-coreos`.
     pub fn lacks_cloud_init(&self) -> bool {
-        if self.cloud_init.as_ref().is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-            return false;
+        match self.cloud_init.as_deref().map(str::to_ascii_lowercase).as_deref() {
+            Some("true" | "yes" | "on" | "1") => return false,
+            Some("false" | "no" | "off" | "0") => return true,
+            _ => {}
         }
-        let distro = self.os_distro.as_deref().unwrap_or_default();
-        WITHOUT_CLOUD_INIT.iter().any(|known| known.eq_ignore_ascii_case(distro))
+        let distro = self.os_distro.as_deref().unwrap_or_default().replace(['_', ' '], "-");
+        WITHOUT_CLOUD_INIT.iter().any(|known| known.eq_ignore_ascii_case(&distro))
     }
 }
 

@@ -199,7 +199,7 @@ async fn prepare_create(
     let facts = lookup::cluster(call, &command.spec, &template.spec).await?;
     let subject = Subject { cluster: &command.spec, template: &template.spec };
     if versions::apply_to(call, &command.driver, subject) {
-        let of_version = versions::create(call, &command.spec, facts.kube_version)?;
+        let of_version = versions::create(call, &command.driver, &command.spec, facts.kube_version)?;
         command.warning = admission::joined(command.warning.take().into_iter().chain(of_version));
     }
     lookup::cloud_init::check_first(call, &command.driver, &template.spec.image_id, &facts)?;

@@ -57,7 +57,7 @@ impl NewNodes<'_> {
             if !self.follow_labels {
                 "this cluster's driver cannot change the label, so create a new cluster"
             } else if is_own(flag.label) {
-                "remove that from the cluster's label first"
+                "remove that from the cluster's label first, in a change of its own"
             } else {
                 "upgrade to a template whose label is without that"
             }

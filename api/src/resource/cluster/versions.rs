@@ -25,6 +25,9 @@ use super::{
 };
 use crate::{error::Error, rest::call::Call};
 
+/// The first minor version with kubeadm's `v1beta4`.
+const OLDEST_KUBEADM: u16 = 31;
+
 /// The versions of the images that state one, by the name or ID that refers to them.
 pub(crate) type ImageVersions = BTreeMap<String, KubeVersion>;
 
@@ -50,17 +53,30 @@ fn support_warning(call: &Call<'_>, version: KubeVersion) -> Warning {
     support::warning(version, call.app.handle.platform().wall.now_ms())
 }
 
+/// Refuses a version whose kubeadm cannot read the configuration that the driver `openstack` writes. Heat's
+/// nodes can also boot without kubeadm.
+fn check_bootable(call: &Call<'_>, driver: &str, version: KubeVersion) -> Result<(), Error> {
+    if driver::maintains_clusters(call, driver) && !version.is_at_least(1, OLDEST_KUBEADM) {
+        return Err(Error::invalid(format!(
+            "the image has Kubernetes {version}, but nodes of the driver {driver} need v1.{OLDEST_KUBEADM} or later"
+        )));
+    }
+    Ok(())
+}
+
 /// Checks a new cluster whose image has the version `image`.
 ///
 /// # Errors
-/// 400 if its label contradicts the image, or it has options that the version lacks.
+/// 400 if its label contradicts the image, or its nodes could not boot with that version.
 pub(super) fn create(
     call: &Call<'_>,
+    driver: &str,
     cluster: &ClusterSpec,
     image: Option<KubeVersion>,
 ) -> Result<Warning, Error> {
     let version = skew::control_plane(image, tag(&cluster.labels)).map_err(Error::invalid)?;
     let Some(version) = version else { return Ok(None) };
+    check_bootable(call, driver, version)?;
     removed_flags::in_request(&cluster.labels, version)?;
     Ok(support_warning(call, version))
 }
@@ -95,6 +111,7 @@ pub(crate) fn create_group(
     if let Some(masters) = masters {
         skew::check_kubelet(masters, (&group.name, kubelet)).map_err(Error::invalid)?;
     }
+    check_bootable(call, &cluster.driver, kubelet)?;
     removed_flags::in_group(&cluster.wanted.labels, kubelet)?;
     Ok(support_warning(call, kubelet).map(|warning| format!("node group {}: {warning}", group.name)))
 }

@@ -139,10 +139,12 @@ pub fn check_network_step(before: &DesiredCluster, after: &DesiredCluster) -> Re
     for (_, addon) in DEFAULT.selected(after)? {
         if addon.network_driver.is_some()
             && let Some(label) = &addon.version_label
-            && let Some(from) = ::labels::get(&before.spec.labels, label)
             && let Some(to) = labels::word(after, label)?
         {
-            rollout::check_step(label, from, to)?;
+            match ::labels::get(&before.spec.labels, label) {
+                Some(from) => rollout::check_step(label, from, to)?,
+                None => rollout::check_version(label, to)?,
+            }
         }
     }
     Ok(())

@@ -208,8 +208,20 @@ fn next_series(installed: &str, wanted: &str) -> Option<String> {
     (from.major == to.major).then(|| format!("{prefix}{}.{}.x", from.major, from.minor + 1))
 }
 
+/// Fails if a label's new value hides how far it takes a pod network, or how far the next value does.
+pub(super) fn check_version(label: &str, version: &str) -> Result<(), Error> {
+    if ChartVersion::parse(version).is_none() {
+        let message = format!("the label {label} must be a chart's version such as v3.32.1, not {version}");
+        return Err(Error::Refused(message));
+    }
+    Ok(())
+}
+
 /// Fails if a label takes a pod network further than one minor version.
 pub(super) fn check_step(label: &str, from: &str, to: &str) -> Result<(), Error> {
+    if from != to {
+        check_version(label, to)?;
+    }
     if version::are_far_apart(from, to) {
         return Err(Error::Refused(format!(
             "the label {label} cannot take the pod network from {from} to {to}; change it by one minor \

@@ -58,7 +58,9 @@ fn a_label_wins_over_the_minor() {
 #[test]
 fn a_label_moves_the_pod_network_by_one_minor_at_most() {
     let installed = plan("cilium", &[]).manifest_for("v1.36.3");
-    for (tag, is_near) in [("1.18.6", true), ("1.20.0", true), ("1.15.3", false), ("1.21.0", false)] {
+    for (tag, is_near) in
+        [("1.18.6", true), ("1.20.0", true), ("1.15.3", false), ("1.21.0", false), ("2.0.0", false)]
+    {
         let labels = [("cilium_tag", tag)];
         let after = |occasion| plan("cilium", &labels).manifest_after(&installed, "v1.36.3", occasion);
         assert_eq!(after(Occasion::Change).is_ok(), is_near, "{tag}");
@@ -69,6 +71,16 @@ fn a_label_moves_the_pod_network_by_one_minor_at_most() {
         let before = cluster("cilium", &[("cilium_tag", "1.19.3")]);
         assert_eq!(check_network_step(&before, &cluster("cilium", &labels)).is_ok(), is_near, "{tag}");
     }
+}
+
+#[test]
+fn a_label_that_is_no_version_cannot_hide_a_step() {
+    let odd = cluster("calico", &[("calico_tag", "latest")]);
+    for before in [cluster("calico", &[]), cluster("calico", &[("calico_tag", "v3.32.1")])] {
+        assert!(check_network_step(&before, &odd).unwrap_err().to_string().contains("not latest"));
+    }
+    // A cluster that has such a label can still be changed.
+    check_network_step(&odd, &odd).unwrap();
 }
 
 #[test]

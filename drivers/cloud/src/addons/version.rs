@@ -31,15 +31,9 @@ impl ChartVersion {
     }
 
     /// Whether the two are at most one minor version apart. Nothing tells the last series of a major version,
-    /// so each counts as next to the first of the following one.
+    /// so none counts as next to another major version.
     pub(super) fn is_next_to(self, other: Self) -> bool {
-        let older = self.min(other);
-        let newer = self.max(other);
-        match newer.major - older.major {
-            0 => newer.minor - older.minor <= 1,
-            1 => newer.minor == 0,
-            _ => false,
-        }
+        self.major == other.major && self.minor.abs_diff(other.minor) <= 1
     }
 }
 

@@ -3,7 +3,7 @@
 //! Add-ons are no part of it: masters take those from the cluster's API.
 
 use drivers_core::{DesiredCluster, Error};
-use labels::{Change, Labels};
+use labels::{Change, Label, Labels, REGISTRY_MIRRORS};
 use model::{
     ledger::digest,
     nodegroup::{DEFAULT_MASTER, NodeGroup},
@@ -40,17 +40,27 @@ fn defining<'a>(
     desired: &DesiredCluster,
     labels: &'a Labels,
     has_effect: impl Fn(Change) -> bool,
-) -> Vec<(&'a str, &'a str)> {
+) -> Vec<(&'a str, String)> {
     let mut settings = Vec::new();
     for name in labels.keys() {
         let Some(label) = labels::find(name) else { continue };
         let is_defining =
             has_effect(label.change) && label.applies(desired.subject()) && !is_spelled_out(desired, label);
         if is_defining && let Some(value) = label.given(labels) {
-            settings.push((label.name, value));
+            settings.push((label.name, canonical(label, labels).unwrap_or_else(|| value.to_owned())));
         }
     }
     settings
+}
+
+/// Returns one text for all spellings of a list of mirrors. Older labels must keep their stored digests.
+fn canonical(label: &Label, labels: &Labels) -> Option<String> {
+    if label.name != REGISTRY_MIRRORS.name {
+        return None;
+    }
+    let mut mirrors = label.list(labels).ok()?;
+    mirrors.sort_unstable();
+    Some(mirrors.join(","))
 }
 
 pub(crate) fn of_masters(desired: &DesiredCluster) -> Result<String, Error> {

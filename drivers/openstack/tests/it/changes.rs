@@ -260,3 +260,13 @@ async fn a_restore_starts_one_master_from_the_snapshot_and_replaces_the_workers_
     assert_eq!(world.driver.look(&world.desired).await.unwrap().unwrap().api_address, address);
     world.delete().await;
 }
+
+#[tokio::test]
+async fn another_order_of_the_mirrors_replaces_no_node() {
+    let mut world =
+        World::labelled(1, 1, "registry_mirrors=a.io=https://a.example,b.io=https://b.example").await;
+    world.create().await.unwrap();
+    let affected = |mirrors| world.affected(|after| label(after, "registry_mirrors", mirrors));
+    assert_eq!(affected("b.io=https://b.example a.io=https://a.example"), "");
+    assert_ne!(affected("a.io=https://a.example"), "");
+}

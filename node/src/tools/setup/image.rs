@@ -153,7 +153,7 @@ impl Run<'_> {
         if image.lacks_cloud_init() {
             // The members may be configured to accept it, and an earlier run's image may be in use.
             self.note(format!(
-                "new clusters cannot use the image {ident}, because its os_distro has no cloud-init; {}",
+                "new clusters cannot use the image {ident}, because it has no cloud-init; {}",
                 glance::CLOUD_INIT_REMEDY
             ));
         }
@@ -161,9 +161,9 @@ impl Run<'_> {
         if let Some(warning) = version.and_then(|version| support::warning(version, OsWallClock.now_ms())) {
             self.note(format!("the image {ident}: {warning}"));
         }
-        if image.kube_version.is_none() {
+        if version.is_none() {
             self.note(format!(
-                "the image {ident} has no property kube_version, so the versions of upgrades are not checked"
+                "the image {ident} has no property kube_version such as v1.36.3, so the versions of upgrades are not checked"
             ));
         }
         Ok(Some(image))
