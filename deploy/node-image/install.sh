@@ -31,8 +31,8 @@ pause=$("$programs/bin/kubeadm" config images list --kubernetes-version "$versio
 # containerd exits if a file in conf.d has a higher version than this one, and NVIDIA's toolkit writes the program's own there.
 format=$(chroot "$root" "$containerd" config default | sed -n 's/^version = //p')
 case $format in
-    2) template=containerd-1.toml ;;
-    [3-9]) template=containerd-2.toml ;;
+    2) template="containerd-1.toml" ;;
+    [3-9]) template="containerd-2.toml" ;;
     *) echo "install.sh: the image's containerd has the unknown configuration version '$format'" >&2 && exit 1 ;;
 esac
 sed "s,@PAUSE@,$pause,; s,@VERSION@,$format," "$files/$template" | put /etc/containerd/config.toml

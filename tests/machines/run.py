@@ -66,7 +66,12 @@ TOPOLOGY = [function.__name__ for function in GROUPS["topology"]]
 HARDWARE = [function.__name__ for function in GROUPS["hardware"]]
 # They run only when they are named, on clouds of their own.
 APART = {function.__name__ for functions in GROUPS.values() for function in functions}
-OPENSTACK_ONLY = {"drift", "interrupted_rotation", *NEED_HAND_BUILT, *(function.__name__ for function in maintenance.STEPS + sequences.STEPS)}
+OPENSTACK_ONLY = {
+    "drift",
+    "interrupted_rotation",
+    *NEED_HAND_BUILT,
+    *(function.__name__ for function in maintenance.STEPS + sequences.STEPS),
+}
 
 
 def step(function: Callable[[], None]) -> Callable[[], None]:
