@@ -177,16 +177,18 @@ async fn a_router_without_a_gateway_keeps_a_master_unless_it_has_another_way_out
 
 #[tokio::test]
 async fn a_creation_waits_for_a_server_that_reboots_or_migrates_but_not_for_ever() {
-    for (status, passes, is_awaited) in
-        [("HARD_REBOOT", 20, true), ("MIGRATING", 20, true), ("SHUTOFF", 20, false), ("REBOOT", 400, false)]
+    let timeout = "within 60 s of its start";
+    for (status, cause) in
+        [("HARD_REBOOT", timeout), ("MIGRATING", timeout), ("SHUTOFF", "its status is SHUTOFF")]
     {
         let mut world = World::new(1, 0).await;
         world.nodes_join = false;
         let mark = Mark { cluster: world.desired.id, epoch: 1, operation: Uuid::from_u128(1).into() };
         let mut failure = None;
-        for pass in 0..20 + passes {
-            world.store.log().now_ms += 10_000;
-            if pass >= 20 {
+        for pass in 0..100 {
+            world.store.log().now_ms += 2000;
+            // The server has run by then.
+            if pass == 10 {
                 let id = world.ids("servers")[0].as_str().unwrap().to_owned();
                 world.backend.cloud(|cloud| {
                     cloud.resources.find_mut("servers", &id).unwrap()["status"] = json!(status)
@@ -197,6 +199,7 @@ async fn a_creation_waits_for_a_server_that_reboots_or_migrates_but_not_for_ever
                 break;
             }
         }
-        assert_eq!(failure.is_none(), is_awaited, "{status}: {failure:?}");
+        let reason = failure.unwrap().to_string();
+        assert!(reason.contains(cause), "{status}: {reason}");
     }
 }
