@@ -7,6 +7,7 @@ import stat
 import subprocess
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -26,6 +27,7 @@ from .host import (
 )
 
 SERVERS = RUN / "servers"
+FREEZER = Path("/sys/fs/cgroup/freezer")
 RUNC = ["runc", "--root", str(RUN / "runc")]
 # None that loads modules, sets the clock or reaches hardware.
 CAPABILITIES = """CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE NET_BROADCAST
@@ -124,6 +126,7 @@ class Machine:
             run(*RUNC, "kill", self.uuid, POWER_OFF, check=False)
             wait(grace, lambda: not self.pid())
         run(*RUNC, "kill", self.uuid, "KILL", check=False)
+        self.thaw()
         wait(60, lambda: not self.pid())
         run(*RUNC, "delete", "--force", self.uuid)
         for volume_id in self.state.get("volumes", ()):
@@ -134,6 +137,13 @@ class Machine:
                 switch.unplug(port_id)
         remove_namespace(self.namespace)
         disk.unmount(self.root)
+
+    def thaw(self) -> None:
+        """The server's own runc freezes a container while it changes its limits. With cgroups version 1, a frozen process cannot die."""
+        for path in FREEZER.glob(f"test-cloud-{self.uuid}/**/freezer.state"):
+            # The cgroup may be gone by now.
+            with suppress(OSError):
+                path.write_text("THAWED")
 
     def remove(self) -> None:
         self.stop()
