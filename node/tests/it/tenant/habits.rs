@@ -140,10 +140,11 @@ fn check_problems(tenant: &Tenant) {
         tenant.text(&format!("{run} {name} --restart always {check} {BUSYBOX} {SERVER}"));
     }
     tenant.text(&format!("{run} loop --restart always {BUSYBOX} sh -c 'sleep 0.5; exit 1'"));
-    // The kernel's notice of a kill can reach Docker after the exit, so the shell outlives its child.
+    // containerd listens for a kill only after the start, and the kernel's notice can reach Docker after the
+    // exit. So the shell waits before and after its child.
     tenant.text(&format!(
-        "{run} greedy -m 16m {BUSYBOX} sh -c 'dd if=/dev/zero of=/dev/null bs=200M count=1; sleep 2; exit \
-         137'"
+        "{run} greedy -m 16m {BUSYBOX} sh -c 'sleep 2; dd if=/dev/zero of=/dev/null bs=200M count=1; \
+         sleep 2; exit 137'"
     ));
     for (name, part, state) in [
         ("sick", "404 Not Found", None),
