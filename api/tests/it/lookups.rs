@@ -131,7 +131,7 @@ impl Fixture {
         self.lookups().into_iter().map(|request| request.line).collect()
     }
 
-    async fn post(&self, path: &str, body: &str) -> Answer {
+    pub(crate) async fn post(&self, path: &str, body: &str) -> Answer {
         self.server.post(path, body).as_("alice").at("1.14").send().await
     }
 
@@ -641,7 +641,7 @@ async fn look_up_test_resources(url: &str, password: &str) {
 }
 
 /// A member with the driver `heat` in a cloud with the images `k30` to `k35`, and a template of each name.
-async fn kubernetes() -> Fixture {
+pub(crate) async fn kubernetes() -> Fixture {
     let Fixture { cloud, server } = forgetful().await;
     let bed = Fixture { cloud, server: with_heat(server).await };
     for minor in 30..=35 {
@@ -661,7 +661,7 @@ async fn kubernetes() -> Fixture {
 
 impl Fixture {
     /// Sends a change of the cluster `c`, and waits for its end if it is accepted.
-    async fn change(&self, path: &str, body: &Value) -> Answer {
+    pub(crate) async fn change(&self, path: &str, body: &Value) -> Answer {
         let answer = self.post(path, &body.to_string()).await;
         for _ in 0..1000 {
             let cluster = self.server.get("/v1/clusters/c").as_("alice").send().await;
@@ -673,75 +673,13 @@ impl Fixture {
         panic!("the change did not end");
     }
 
-    async fn upgrade(&self, template: &str, group: Option<&str>) -> Answer {
+    pub(crate) async fn upgrade(&self, template: &str, group: Option<&str>) -> Answer {
         self.change(
             "/v1/clusters/c/actions/upgrade",
             &json!({ "cluster_template": template, "nodegroup": group }),
         )
         .await
     }
-}
-
-#[tokio::test]
-async fn an_image_without_cloud_init_is_refused_for_every_new_node() {
-    let bed = kubernetes().await;
-    let images = [
-        json!({ "id": "flat", "name": "flat", "os_distro": "Flatcar" }),
-        json!({ "id": "named", "name": "named", "os_distro": "fedora-coreos", "cloud_init": "Yes" }),
-        json!({ "id": "spelled", "name": "spelled", "os_distro": "fedora_coreos" }),
-        json!({ "id": "bare", "name": "bare", "os_distro": "ubuntu", "cloud_init": "false" }),
-    ];
-    for image in images {
-        let fields = json!({ "name": image["id"], "coe": "kubernetes", "image_id": image["id"], "docker_volume_size": 5 });
-        bed.resources("images", |images| images.push(image));
-        bed.post("/v1/clustertemplates", &template(fields)).await.is(201);
-    }
-    let create = async |template: &str| {
-        bed.change("/v1/clusters", &json!({ "name": "c", "cluster_template_id": template })).await
-    };
-    for template in ["flat", "spelled", "bare"] {
-        refused(create(template).await, 400, "no cloud-init");
-    }
-    create("named").await.is(202);
-    refused(bed.upgrade("flat", None).await, 400, "no cloud-init");
-    let group = json!({ "name": "more", "image_id": "flat" });
-    refused(bed.change("/v1/clusters/c/nodegroups", &group).await, 400, "no cloud-init");
-}
-
-#[tokio::test]
-async fn images_and_labels_that_break_the_skew_policy_are_refused() {
-    let bed = kubernetes().await;
-    let old_tag = json!({ "kube_tag": "v1.30.3" });
-    refused(
-        bed.post("/v1/clusters", &cluster(json!({ "cluster_template_id": "k31", "labels": old_tag }))).await,
-        400,
-        "kube_version",
-    );
-    bed.change("/v1/clusters", &json!({ "name": "c", "cluster_template_id": "k31" })).await.is(202);
-    let mixed = json!({
-        "name": "mixed",
-        "coe": "kubernetes",
-        "image_id": "k32",
-        "labels": { "kube_tag": "v1.31.3" },
-    });
-    bed.post("/v1/clustertemplates", &template(mixed)).await.is(201);
-    refused(bed.upgrade("mixed", None).await, 400, "the image has Kubernetes v1.32.3");
-    refused(bed.upgrade("k34", None).await, 400, "upgrade to v1.32 first");
-    refused(bed.upgrade("k30", None).await, 400, "earlier minor version");
-
-    let group = async |image: &str| {
-        bed.change("/v1/clusters/c/nodegroups", &json!({ "name": "old", "image_id": image })).await
-    };
-    refused(group("k32").await, 400, "must not have a newer minor version");
-    group("k30").await.is(202);
-    bed.upgrade("k32", None).await.is(202);
-    bed.upgrade("k33", None).await.is(202);
-    refused(bed.upgrade("k34", None).await, 400, "node group old would run Kubernetes v1.30.3");
-    bed.upgrade("k33", Some("old")).await.is(202);
-    // An image in use may be deleted, and the running version still counts.
-    bed.resources("images", |images| images.retain(|image| image["name"] != "k33"));
-    refused(bed.upgrade("k35", None).await, 400, "upgrade to v1.34 first");
-    bed.upgrade("k34", None).await.is(202);
 }
 
 #[tokio::test]

@@ -20,6 +20,7 @@ mod dry_run;
 mod events;
 mod federations;
 mod http_rules;
+mod images;
 mod import;
 mod join;
 mod keypairs;
