@@ -121,6 +121,22 @@ impl Kind {
             }
         }
     }
+
+    /// Returns the position, from 1, of the item that makes a list of several invalid.
+    pub(crate) fn first_invalid_item(self, text: &str) -> Option<usize> {
+        let all = items(text);
+        let is_list = matches!(self, Self::Names(_) | Self::Hosts | Self::Resources | Self::Mirrors);
+        if !is_list || all.len() < 2 {
+            return None;
+        }
+        // Each item is checked with those before it, because it may repeat one of them.
+        let mut beginning = String::new();
+        let index = all.iter().position(|item| {
+            beginning.extend([item, ","]);
+            !self.accepts(&beginning)
+        });
+        index.map(|index| index + 1)
+    }
 }
 
 fn consists_of(text: &str, punctuation: &str) -> bool {

@@ -152,7 +152,14 @@ impl Label {
         if self.kind == Kind::Hours {
             Window::read(text).map_err(|expected| self.invalid(expected))?;
         }
-        if self.kind.accepts(text) { Ok(Some(text)) } else { Err(self.invalid(self.kind)) }
+        if self.kind.accepts(text) {
+            return Ok(Some(text));
+        }
+        // The item is not quoted, because a URL may have a password.
+        Err(match self.kind.first_invalid_item(text) {
+            Some(position) => self.invalid(format_args!("{}; check item {position}", self.kind)),
+            None => self.invalid(self.kind),
+        })
     }
 
     /// Reads a CIDR, which must be set or have a default.

@@ -146,3 +146,15 @@ fn the_manual_has_the_declared_labels() {
         "the page is outdated; run: JEROBOAM_PAGES=write cargo xtask cargo test -p labels"
     );
 }
+
+#[test]
+fn the_error_about_a_list_names_the_position_of_its_bad_item_but_not_its_text() {
+    let error = |text: &str| {
+        let labels = Labels::from([("registry_mirrors".to_owned(), text.to_owned())]);
+        labels::REGISTRY_MIRRORS.list(&labels).unwrap_err().to_string()
+    };
+    let with_password = error("a.io=https://a.example b.io=https://me:hunter2@b.example");
+    assert!(with_password.ends_with("check item 2") && !with_password.contains("hunter2"), "{with_password}");
+    assert!(error("a.io=https://a,b.io=https://b,a.io=https://c").ends_with("check item 3"));
+    assert!(!error("a.io").contains("check item"));
+}
