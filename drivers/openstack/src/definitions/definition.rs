@@ -3,7 +3,7 @@
 //! Add-ons are no part of it: masters take those from the cluster's API.
 
 use drivers_core::{DesiredCluster, Error};
-use labels::{Change, Label, Labels, REGISTRY_MIRRORS};
+use labels::{Change, Kind, Label, Labels};
 use model::{
     ledger::digest,
     nodegroup::{DEFAULT_MASTER, NodeGroup},
@@ -55,7 +55,7 @@ fn defining<'a>(
 
 /// Returns one text for all spellings of a list of mirrors. Older labels must keep their stored digests.
 fn canonical(label: &Label, labels: &Labels) -> Option<String> {
-    if label.name != REGISTRY_MIRRORS.name {
+    if label.kind != Kind::Mirrors {
         return None;
     }
     let mut mirrors = label.list(labels).ok()?;
