@@ -182,6 +182,17 @@ impl Node {
         self.entries().remove(key).filter(|value| !value.is_null())
     }
 
+    /// Returns the first key, at any depth, that a later key of the same mapping overrides.
+    pub fn overridden_key(&self) -> Option<&Self> {
+        let Some(pairs) = self.pairs() else { return self.items()?.iter().find_map(Self::overridden_key) };
+        let mut seen = BTreeMap::new();
+        pairs.iter().find_map(|(key, value)| {
+            let name = key.text().filter(|_| !key.is_merge_key());
+            let earlier = name.and_then(|name| seen.insert(name, key));
+            earlier.or_else(|| value.overridden_key())
+        })
+    }
+
     fn is_merge_key(&self) -> bool {
         self.scalar().is_some_and(|scalar| {
             scalar.text == "<<" && (scalar.plain || scalar.tag.as_deref() == Some("!!merge"))
@@ -342,6 +353,14 @@ mod tests {
             [Some("2"), Some("0070"), None]
         );
         assert_eq!(merged.line, 4);
+    }
+
+    #[test]
+    fn a_repeated_key_is_found_at_any_depth_but_a_merged_one_is_no_repetition() {
+        let line = |text| document(text).unwrap().unwrap().overridden_key().map(|key| key.line);
+        assert_eq!(line("a: 1\nb: 2\n'a': 3"), Some(1));
+        assert_eq!(line("a: 1\nb:\n- c: 1\n- d: 1\n  d: 2"), Some(4));
+        assert_eq!(line("a: &a {x: 1}\nb: {<<: *a, x: 2, a: 3}"), None);
     }
 
     #[test]

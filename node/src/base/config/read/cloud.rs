@@ -141,6 +141,15 @@ impl Reader<'_> {
     fn addon_catalog(&self, key: &str) -> Result<Catalog, Error> {
         let path = self.text(key)?;
         let text = self.file(key, input::read)?;
+        // Not an error, because released versions start with such a file.
+        if let Ok(Some(document)) = input::yaml::document(&text)
+            && let Some(overridden) = document.overridden_key()
+        {
+            jeroboam_client::note!(
+                "jeroboam: warning: {key} {path}: line {} has no effect, because its key is given again",
+                overridden.line
+            );
+        }
         Catalog::with_overrides(&text).map_err(|reason| self.invalid(key, &format!("{path}: {reason}")))
     }
 
