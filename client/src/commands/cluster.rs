@@ -76,7 +76,8 @@ pub(crate) enum Cluster {
         target: Named,
         /// The new template's name or UUID
         template: String,
-        /// Upgrade only this node group
+        /// Upgrade only this node group. The two default groups, of masters and of workers, are upgraded
+        /// together
         #[arg(long)]
         nodegroup: Option<String>,
         #[command(flatten)]
