@@ -149,14 +149,18 @@ fn install_node(root: &str, release: &Release) -> Result<()> {
     configure_containerd(root, &files::read(&format!("{root}/{CONTAINERD_CONFIG}"))?)
 }
 
-/// Lowering a process's OOM score takes `CAP_SYS_RESOURCE`, which servers do not have.
 fn configure_containerd(root: &str, config: &str) -> Result<()> {
+    // Lowering a process's OOM score takes `CAP_SYS_RESOURCE`, which servers do not have.
     let setting = "restrict_oom_score_adj = true";
-    let config = if config.starts_with("version = 2\n") {
+    let mut config = if config.starts_with("version = 2\n") {
         config.replace("sandbox_image", &format!("{setting}\n  sandbox_image"))
     } else {
         format!("{config}[plugins.\"io.containerd.cri.v1.runtime\"]\n  {setting}\n")
     };
+    // containerd 2.3 samples each container every second, which is costly when all nodes share two cores.
+    if config.starts_with("version = 4\n") {
+        config.push_str("  stats_collect_period = \"10s\"\n");
+    }
     files::write(&format!("{root}/{CONTAINERD_CONFIG}"), config)
 }
 
