@@ -127,6 +127,9 @@ def next_minor() -> None:
     with Availability(cluster):
         cluster.change("cluster", "upgrade", cluster.name, template(version))
         assert_versions(version)
+        # The probes must also cover the replacement of the pod network's agents.
+        rollout = ["-n", "calico-system", "rollout", "status", "daemonset/calico-node", "--watch=false"]
+        eventually("Calico's rollout", lambda: "successfully rolled out" in cluster.kubectl(*rollout), 900)
         cluster.wait_healthy(600)
 
 
