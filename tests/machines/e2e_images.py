@@ -70,7 +70,9 @@ def contents(name: str) -> tuple[list[Json], Json] | None:
         case "agnhost":
             return agnhost(), {"Entrypoint": ["/agnhost"], "Cmd": ["pause"]}
         case "nautilus" | "kitten":
-            return [*agnhost(), entries({"data.json": f'{{"image": "{name}.jpg"}}'})], {"Entrypoint": ["/agnhost", "test-webserver"]}
+            # The test of image volumes mounts one of these, and looks for the texts of the upstream image in both files.
+            files = {"data.json": f'{{"image": "{name}.jpg"}}', "etc/os-release": 'NAME="A stand-in for Alpine Linux"\n'}
+            return [*agnhost(), entries(files)], {"Entrypoint": ["/agnhost", "test-webserver"]}
         case "glibc-dns-testing":
             return agnhost(), {"Cmd": ["bash"]}
         case "busybox":
