@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::{
+    cloud_fixture::{kubernetes, refused},
     owner,
     server::{Answer, Server},
 };
@@ -262,4 +263,27 @@ async fn quota_is_enforced() {
     server.post("/v1/clustertemplates", r#"{"name":"t","coe":"swarm","image_id":"i"}"#).send().await.is(201);
     server.post("/v1/clusters", r#"{"cluster_template_id":"t"}"#).send().await.is(202);
     server.post("/v1/clusters", r#"{"cluster_template_id":"t"}"#).send().await.is(403);
+}
+
+#[tokio::test]
+async fn an_obstacle_is_a_conflict_for_every_change_but_the_one_that_clears_it() {
+    let bed = kubernetes().await;
+    bed.change("/v1/clusters", &json!({ "name": "c", "cluster_template_id": "k33" })).await.is(202);
+    bed.change("/v1/clusters/c/nodegroups", &json!({ "name": "retired" })).await.is(202);
+    for response in [
+        bed.change("/v1/clusters/c/actions/resize", &json!({ "node_count": 3 })).await,
+        bed.patch("/v1/clusters/c", &json!([{ "op": "replace", "path": "/node_count", "value": 3 }])).await,
+        bed.change("/v1/clusters/c/nodegroups", &json!({ "name": "another" })).await,
+        bed.upgrade("k34", None).await,
+    ] {
+        refused(response, 409, "its flavor is gone");
+    }
+    bed.server
+        .ask("DELETE", "/v1/clusters/c/nodegroups/retired")
+        .as_("alice")
+        .at("1.10")
+        .send()
+        .await
+        .is(204);
+    bed.change("/v1/clusters/c/actions/resize", &json!({ "node_count": 3 })).await.is(202);
 }

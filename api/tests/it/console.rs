@@ -14,8 +14,8 @@ use testkit::backend::cloud::{Fault, Service};
 
 use crate::{
     cloud,
+    cloud_fixture::bed,
     clusters::with_template,
-    lookups::bed,
     observed::{OwnedCluster, node},
     server::{Answer, Server},
 };

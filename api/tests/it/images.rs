@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::{
     admission::with_driver,
-    lookups::{cluster, kubernetes, place_subnet, refused, template},
+    cloud_fixture::{cluster, kubernetes, place_subnet, refused, template},
 };
 
 #[tokio::test]

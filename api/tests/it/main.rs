@@ -9,6 +9,7 @@ mod autoscaler;
 mod bad_input;
 mod certificates;
 mod cloud;
+mod cloud_fixture;
 mod clusters;
 mod confinement;
 mod console;

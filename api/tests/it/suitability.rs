@@ -9,8 +9,8 @@ use testkit::backend::cloud::{self as fake, Service};
 use crate::{
     admission::with_driver,
     cloud,
+    cloud_fixture::{bed, cluster, forgetful, place_subnet, refused, template},
     clusters::settled,
-    lookups::{bed, cluster, forgetful, place_subnet, refused, template},
 };
 
 #[tokio::test]
