@@ -129,6 +129,8 @@ pub enum Gate {
     /// A user can replace a master although an expired CA fails the polls, and refusals name the way to a
     /// restore.
     RequestsWithoutApi,
+    /// A container on Mesos can publish ports.
+    PortsOnMesos,
 }
 
 impl Gate {
@@ -153,7 +155,7 @@ impl Gate {
             Self::PausedUpdates | Self::ReservedPorts | Self::ObservedReasons | Self::ConcurrentExecutes => {
                 21
             }
-            Self::SeveralDeadMasters | Self::RequestsWithoutApi => 23,
+            Self::SeveralDeadMasters | Self::RequestsWithoutApi | Self::PortsOnMesos => 23,
         };
         cluster_version >= since
     }

@@ -104,7 +104,7 @@ pub(crate) async fn nodes(shared: &Shared, desired: &DesiredCluster) -> Result<O
         let Some(kept) = provisioner.list_nodes(desired).await? else { return Ok(None) };
         let Some(provisioned) = provisioner.look(desired).await? else { return Ok(None) };
         let engine = shared.connect(desired, &provisioned).await?;
-        let nodes = merge_readiness(kept, &engine.look().await?.nodes, engine.drains());
+        let nodes = merge_readiness(kept, &engine.look().await?, engine.drains());
         Ok(Some(nodes.iter().map(|node| record(desired.id, node)).collect()))
     };
     timeout(TIME_LIMIT, call).await.map_err(|_| timed_out(TIME_LIMIT))?
@@ -197,16 +197,17 @@ fn with_remedy(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisio
 ///
 /// If the engine `lists_all` nodes in service, one that it lacks is not ready: it has not joined, or its
 /// server is gone and the cloud controller has deleted its Node. If the two have no node in common, they name
-/// them differently, and a missing name means nothing.
+/// them differently, and a missing name means nothing. An engine that
+/// [lists its workers](ObservedEngine::lists_workers) leaves no such doubt.
 pub(crate) fn merge_readiness(
     kept: Vec<ObservedNode>,
-    engine: &[ObservedNode],
+    engine: &ObservedEngine,
     lists_all: bool,
 ) -> Vec<ObservedNode> {
-    let must_know = lists_all && kept.iter().any(|node| engine.iter().any(|other| same(other, node)));
-    let known = |node: &ObservedNode| {
-        engine.iter().find(|other| same(other, node)).map_or(!must_know, |other| other.ready)
-    };
+    let find = |node: &ObservedNode| engine.nodes.iter().find(|other| same(other, node));
+    let knows_all = lists_all && kept.iter().any(|node| find(node).is_some());
+    let must_know = |node: &ObservedNode| knows_all || (engine.lists_workers && !node.master);
+    let known = |node: &ObservedNode| find(node).map_or(!must_know(node), |other| other.ready);
     kept.into_iter().map(|node| ObservedNode { ready: node.ready && known(&node), ..node }).collect()
 }
 
@@ -240,7 +241,7 @@ pub(crate) fn to_records(
 ) -> ObservedCluster {
     let machines = match kept {
         Some(kept) => {
-            let machines = merge_readiness(kept, &seen.nodes, lists_all);
+            let machines = merge_readiness(kept, &seen, lists_all);
             drop_deleted_nodes(&mut seen, &machines);
             add_readiness(&mut seen, &machines);
             machines
@@ -266,7 +267,8 @@ pub(crate) fn to_records(
 /// Drops the engine's stale entries for deleted nodes. This is certain only if the engine knows all existing
 /// nodes.
 fn drop_deleted_nodes(seen: &mut ObservedEngine, machines: &[ObservedNode]) {
-    let knows_all = machines.iter().all(|machine| seen.nodes.iter().any(|node| same(machine, node)));
+    let is_known = |machine: &ObservedNode| seen.nodes.iter().any(|node| same(machine, node));
+    let knows_all = seen.lists_workers || machines.iter().all(is_known);
     let gone = |node: &&ObservedNode| !node.ready && !machines.iter().any(|machine| same(machine, node));
     let gone: Vec<String> =
         seen.nodes.iter().filter(gone).map(|node| format!("{}.Ready", node.name)).collect();
@@ -364,6 +366,25 @@ mod tests {
     use drivers_core::Phase;
 
     use super::*;
+
+    #[test]
+    fn a_worker_is_down_if_an_engine_that_lists_its_workers_lacks_it() {
+        let node = |name: &str| ObservedNode {
+            name: name.to_owned(),
+            master: name == "master",
+            ready: true,
+            ..ObservedNode::default()
+        };
+        let readiness = |known: &[&str], lists_workers: bool| {
+            let nodes = known.iter().copied().map(node).collect();
+            let engine = ObservedEngine { nodes, lists_workers, ..ObservedEngine::default() };
+            let merged = merge_readiness(["master", "a", "b"].map(node).into(), &engine, false);
+            Vec::from_iter(merged.iter().map(|node| node.ready))
+        };
+        assert_eq!(readiness(&["a"], true), [true, true, false]);
+        assert_eq!(readiness(&[], true), [true, false, false]);
+        assert_eq!(readiness(&["a"], false), [true, true, true]);
+    }
 
     #[test]
     fn removed_nodes_do_not_make_a_cluster_unhealthy() {

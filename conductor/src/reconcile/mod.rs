@@ -55,6 +55,7 @@ mod lost_replicas;
 pub(crate) mod repairer;
 
 pub(crate) mod report;
+pub(crate) mod restarts;
 
 pub(crate) mod startup_throttle;
 

@@ -242,7 +242,7 @@ pub(crate) async fn announce_epoch(shared: &Shared, cluster_view: &ClusterView) 
 /// Returns the backend IDs of the nodes that are not ready; `None` if the poll has no node data.
 pub(crate) fn unready_nodes(seen: &PollResult) -> Option<BTreeSet<String>> {
     let engine = seen.engine.as_ref().ok()?;
-    let kept = observe::merge_readiness(seen.kept.clone()?, &engine.nodes, seen.lists_all);
+    let kept = observe::merge_readiness(seen.kept.clone()?, engine, seen.lists_all);
     Some(kept.into_iter().filter(|node| !node.ready).map(|node| node.external_id).collect())
 }
 

@@ -25,7 +25,7 @@ use crate::{
         poll_schedule::{PollOutcome, PollSchedule},
         repairer::Repairer,
         report::Reports,
-        sweep,
+        restarts, sweep,
         watches::{Watches, Watching},
         worker_handle::WorkerHandle,
     },
@@ -208,6 +208,10 @@ impl Poller {
         let caller = self.shared.caller(self.cluster, self.handle.epoch, "sweep");
         let suspects =
             caller.makes(sweep::remove_orphans(&self.shared, cluster_view, self.handle.epoch, seen)).await?;
+        let is_busy = |subject| busy.is_some_and(|busy| busy(subject));
+        let caller = self.shared.caller(self.cluster, self.handle.epoch, "keep_stopped");
+        let prevention = restarts::prevent(&self.shared, self.cluster, self.handle.epoch, seen, &is_busy);
+        let may_restart = caller.makes(Box::pin(prevention)).await?;
         let Reading { view, index, .. } = self.shared.reading().await?;
         let cluster = if cluster_view.index == Some(index) {
             Some(Cow::Borrowed(&cluster_view.cluster))
@@ -218,9 +222,8 @@ impl Poller {
         let is_frozen = seen.condition.as_ref().is_some_and(|condition| condition.is_frozen);
         healer.down =
             poll::unready_nodes(seen).filter(|_| cluster_view.cluster.operation.is_none() && !is_frozen);
-        let is_busy = |subject| busy.is_some_and(|busy| busy(subject));
         let (changes, lost) = diff::between(&view, &cluster, self.handle.epoch, seen, &is_busy)?;
-        self.finish(if changes.is_some() { PollOutcome::Changed } else { unchanged });
+        self.finish(if changes.is_some() || may_restart { PollOutcome::Changed } else { unchanged });
         if changes.is_none() && seen.provisioned.is_some() && seen.has_nodes() {
             self.agreed_revision = seen.condition.as_ref().map(|condition| condition.revision);
         }
@@ -230,6 +233,7 @@ impl Poller {
             self.reports.submit(changes).await;
         } else if baseline.is_none()
             && !suspects
+            && !may_restart
             && !has_lost
             && busy.is_none()
             && !cluster_view.needs_node_status()

@@ -45,6 +45,21 @@ async fn only_the_owner_polls_a_bay_and_rarely_when_idle() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_owner_keeps_an_ended_container_stopped_and_repeats_a_failed_attempt() {
+    let rig = Fixture::new().await;
+    let id = rig.created_container(rig.bay().await).await;
+    sleep(Duration::from_secs(300)).await;
+    assert_eq!(rig.outside.count("keep_stopped"), 0);
+    for _ in 0..2 {
+        rig.outside.script("keep_stopped", ScriptedFault::Fails(Error::Broken("no leader".to_owned())));
+    }
+    rig.outside.schedule_restart(id);
+    sleep(Duration::from_secs(120)).await;
+    assert!(!rig.outside.containers()[0].may_restart);
+    assert_eq!(rig.outside.count("keep_stopped"), 3);
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_in_ten_unchanged_polls_scans_the_records() {
     let second = Duration::from_secs(1);
     let rig = Fixture::with(Settings { looks: (second, second), ..Settings::default() }).await;

@@ -214,6 +214,10 @@ impl ScriptedBackend {
         self.world(|world| world.lead(id, status).unwrap());
     }
 
+    pub(crate) fn schedule_restart(&self, id: ContainerId) {
+        self.world(|world| world.containers.get_mut(&id).unwrap().may_restart = true);
+    }
+
     /// Records the call, applies any injected fault, and makes the change.
     pub(crate) async fn call<T: Send + 'static>(
         &self,
@@ -284,6 +288,7 @@ impl World {
             ObservedContainer {
                 serving: None,
                 replicas: None,
+                may_restart: false,
                 id,
                 cluster: mark.cluster,
                 external_id: format!("outside-{made}"),
@@ -596,6 +601,13 @@ impl Engine for ScriptedBackend {
     }
     async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.call("stop", mark.epoch, move |world| world.lead(id, ContainerStatus::Stopped)).await
+    }
+    async fn keep_stopped(&self, mark: &Mark, id: ContainerId) -> Result<(), Error> {
+        self.call("keep_stopped", mark.epoch, move |world| {
+            world.containers.entry(id).and_modify(|seen| seen.may_restart = false);
+            Ok(())
+        })
+        .await
     }
     async fn reboot(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.call("reboot", mark.epoch, move |world| world.lead(id, ContainerStatus::Running)).await

@@ -219,6 +219,12 @@ pub trait Engine: Send + Sync {
         unsupported("stop")
     }
 
+    /// Keeps a container that [may restart](ObservedContainer::may_restart) from doing so. Its status stays,
+    /// and one that is starting or running is left alone. Timeout: [`limit::LOOK`].
+    async fn keep_stopped(&self, _mark: &Mark, _id: ContainerId) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Pauses a running container. Timeout: [`limit::CHANGE`].
     async fn pause(&self, _mark: &Mark, _id: ContainerId) -> Result<ObservedContainer, Error> {
         unsupported("pause")

@@ -70,6 +70,8 @@ pub struct ObservedEngine {
     pub health_reason: BTreeMap<String, String>,
     /// The nodes, ordered by name.
     pub nodes: Vec<ObservedNode>,
+    /// Whether `nodes` has every worker that is in service, under the provisioner's name, but no master.
+    pub lists_workers: bool,
 }
 
 /// A node of a cluster.
@@ -127,6 +129,9 @@ pub struct ObservedContainer {
     pub serving: Option<Serving>,
     /// The number of replicas that exist, if the engine does not know how many there should be.
     pub replicas: Option<u32>,
+    /// Whether the engine may start it again unasked, although it has ended. Its owner then calls
+    /// [`Engine::keep_stopped`](crate::Engine::keep_stopped).
+    pub may_restart: bool,
 }
 
 impl ObservedContainer {

@@ -1,9 +1,8 @@
-//! Marathon's representation of an app, and its conversion to a container.
+//! Marathon's representation of an app.
 
 use std::collections::BTreeMap;
 
-use drivers_core::{Error, Mark, ObservedContainer, mark};
-use model::container::ContainerStatus;
+use drivers_core::{Error, Mark, mark};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -12,6 +11,12 @@ use serde_json::Value;
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct App {
     pub(super) id: String,
+    pub(super) version: String,
+    pub(super) cpus: f64,
+    /// In MiB.
+    pub(super) mem: f64,
+    /// Each is a field, an operator and a value.
+    pub(super) constraints: Vec<Vec<String>>,
     /// The desired number of tasks.
     pub(super) instances: u32,
     pub(super) labels: BTreeMap<String, String>,
@@ -24,30 +29,45 @@ pub(super) struct App {
     pub(super) health_checks: Vec<Value>,
     version_info: VersionInfo,
     last_task_failure: Option<TaskFailure>,
+    /// Why no agent takes a missing task. It comes from Marathon's launch queue (`queue`).
+    #[serde(skip)]
+    pub(super) unschedulable: Option<String>,
 }
 
 /// A reference to a deployment.
-#[derive(Clone, Debug, Default, Deserialize)]
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 #[serde(default)]
 pub(super) struct Identified {
     pub(super) id: String,
 }
 
-/// A running or staged instance of an app.
+/// An instance of an app that an agent has accepted.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct Task {
+    id: String,
     /// The agent's host name.
     pub(super) host: Option<String>,
     /// The host ports, in the order of the app's port mappings.
     pub(super) ports: Vec<u16>,
-    ip_addresses: Vec<Address>,
+    pub(super) state: TaskState,
+    /// The version of the app that it runs.
+    version: String,
 }
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct Address {
-    ip_address: Option<String>,
+/// The states of a task in Mesos.
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq)]
+pub(super) enum TaskState {
+    #[default]
+    #[serde(rename = "TASK_STAGING", alias = "TASK_STARTING")]
+    Starting,
+    #[serde(rename = "TASK_RUNNING")]
+    Running,
+    #[serde(rename = "TASK_UNREACHABLE")]
+    Unreachable,
+    /// It is being killed, or has ended.
+    #[serde(other)]
+    Ending,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -59,6 +79,7 @@ struct VersionInfo {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct TaskFailure {
+    task_id: String,
     message: String,
     state: String,
     version: String,
@@ -121,80 +142,64 @@ impl App {
         !self.deployments.is_empty()
     }
 
+    /// Returns the version of the last change that was more than scaling. Versions are timestamps in one
+    /// format, so they compare as strings.
+    pub(super) fn config_version(&self) -> &str {
+        &self.version_info.last_config_change_at
+    }
+
     /// Returns the last task failure since the app was last changed.
     pub(super) fn failure(&self) -> Option<String> {
-        // Versions are timestamps in one format, so they compare as strings.
-        let failure = self
-            .last_task_failure
-            .as_ref()
-            .filter(|failure| failure.version >= self.version_info.last_config_change_at)?;
+        self.failure_since(self.config_version())
+    }
+
+    /// Returns the last task failure, unless it was of an earlier version than this.
+    pub(super) fn failure_since(&self, version: &str) -> Option<String> {
+        let failure =
+            self.last_task_failure.as_ref().filter(|failure| failure.version.as_str() >= version)?;
         Some(if failure.message.is_empty() { failure.state.clone() } else { failure.message.clone() })
     }
 
-    /// Returns the container's status and reason.
-    ///
-    /// Marathon restarts exited tasks, but our apps have such a long backoff (see `spec`) that they count as
-    /// stopped. A task that never started is an error, and its deployment continues.
-    fn status(&self) -> (ContainerStatus, Option<String>) {
-        if self.tasks_running > 0 {
-            return (ContainerStatus::Running, None);
-        }
-        if self.instances == 0 {
-            return (ContainerStatus::Stopped, None);
-        }
-        match self.failure() {
-            Some(failure) if self.is_locked() => (ContainerStatus::Error, Some(failure)),
-            Some(failure) => (ContainerStatus::Stopped, Some(failure)),
-            None if self.is_locked() => {
-                (ContainerStatus::Stopped, Some("not scheduled on a node yet".to_owned()))
-            }
-            None => (ContainerStatus::Stopped, Some("the process has exited".to_owned())),
-        }
+    /// Returns the ID of an instance's first task, if the last failure was of a later one.
+    pub(super) fn failure_hides(&self) -> Option<String> {
+        first_task_id(&self.last_task_failure.as_ref()?.task_id)
     }
 
-    /// Converts the app to a container, or returns `None` if it lacks a container's labels.
-    pub(super) fn container(&self) -> Option<ObservedContainer> {
-        let (status, reason) = self.status();
-        let exit_code =
-            if status == ContainerStatus::Stopped { reason.as_deref().and_then(exit_code) } else { None };
-        let address = if status == ContainerStatus::Running {
-            self.tasks.first().and_then(Task::address)
-        } else {
-            None
-        };
-        Some(ObservedContainer {
-            serving: None,
-            replicas: None,
-            id: self.label(mark::CONTAINER)?,
-            cluster: self.label(mark::CLUSTER)?,
-            external_id: self.id.clone(),
-            name: self.labels.get(mark::NAME).cloned().unwrap_or_default(),
-            epoch: self.epoch(),
-            operation: self.label(mark::OPERATION),
-            status,
-            reason,
-            exit_code,
-            image: self.image().unwrap_or_default(),
-            address,
-        })
+    /// Returns the first task in this state.
+    pub(super) fn task_in(&self, state: TaskState) -> Option<&Task> {
+        self.tasks.iter().find(|task| task.state == state)
     }
 
-    fn image(&self) -> Option<String> {
-        self.container.as_ref()?.pointer("/docker/image")?.as_str().map(str::to_owned)
+    /// Returns whether an instance has no agent.
+    pub(super) fn lacks_tasks(&self) -> bool {
+        let current = self.tasks.iter().filter(|task| task.version.as_str() >= self.config_version());
+        u32::try_from(current.count()).is_ok_and(|count| count < self.instances)
     }
+
+    /// Returns whether tasks of an earlier definition are left.
+    pub(super) fn has_outdated_tasks(&self) -> bool {
+        self.tasks.iter().any(|task| task.version.as_str() < self.config_version())
+    }
+}
+
+/// Returns the ID of the first task of the same instance, unless this is it. A task's ID ends with the number
+/// of its launch.
+fn first_task_id(id: &str) -> Option<String> {
+    let (instance, launch) = id.rsplit_once('.')?;
+    (launch.parse::<u64>().ok()? > 1).then(|| format!("{instance}.1"))
 }
 
 impl Task {
-    /// Returns the task's IP address, or else its agent's host name.
-    pub(super) fn address(&self) -> Option<String> {
-        self.ip_addresses.iter().find_map(|address| address.ip_address.clone()).or_else(|| self.host.clone())
+    /// Returns whether an earlier task of its instance has ended.
+    pub(super) fn is_relaunch(&self) -> bool {
+        first_task_id(&self.id).is_some()
     }
-}
 
-/// Parses the exit code from the message, its only source in Marathon. It is for display only.
-fn exit_code(message: &str) -> Option<i64> {
-    let (_, code) = message.split_once("exited with status ")?;
-    code.split(|letter: char| !letter.is_ascii_digit()).next()?.parse().ok()
+    /// Returns `host:port` for the port mapping at this index. The task's own IP address is of no use: it is
+    /// on the Docker bridge of its agent.
+    pub(super) fn address(&self, mapping: usize) -> Option<String> {
+        Some(format!("{}:{}", self.host.as_ref()?, self.ports.get(mapping)?))
+    }
 }
 
 #[cfg(test)]
@@ -203,56 +208,6 @@ mod tests {
 
     use super::*;
 
-    fn app(instances: u32, running: u32, locked: bool, failure: Option<&str>) -> App {
-        let id = "00000000-0000-0000-0000-000000000001";
-        let mut reported = json!({
-            "id": "/a",
-            "instances": instances,
-            "tasksRunning": running,
-            "versionInfo": {"lastConfigChangeAt": "2026-01-01T00:00:00.002Z"},
-            "labels": {
-                "jeroboam.container": id,
-                "jeroboam.cluster": id,
-                "jeroboam.epoch": "7",
-                "jeroboam.operation": id,
-            },
-            "deployments": if locked { json!([{"id": "d"}]) } else { json!([]) },
-        });
-        if let Some(version) = failure {
-            reported["lastTaskFailure"] = json!({
-                "message": "Container exited with status 3",
-                "state": "TASK_FAILED",
-                "version": version,
-            });
-        }
-        serde_json::from_value(reported).unwrap()
-    }
-
-    #[test]
-    fn running_exited_and_never_started_apps_are_distinguished() {
-        use ContainerStatus::{Error, Running, Stopped};
-        let old = Some("2026-01-01T00:00:00.001Z");
-        let new = Some("2026-01-01T00:00:00.002Z");
-        for (instances, running, locked, failure, status, exit) in [
-            (0, 0, false, None, Stopped, None),
-            (0, 0, true, new, Stopped, None),
-            (1, 1, false, old, Running, None),
-            (1, 0, true, None, Stopped, None),
-            (1, 0, true, old, Stopped, None),
-            (1, 0, true, new, Error, None),
-            (1, 0, false, new, Stopped, Some(3)),
-            (1, 0, false, None, Stopped, None),
-        ] {
-            let observed = app(instances, running, locked, failure).container().unwrap();
-            assert_eq!(
-                (observed.status, observed.exit_code),
-                (status, exit),
-                "{instances} {running} {locked} {failure:?}"
-            );
-            assert_eq!(observed.reason.is_some(), instances == 1 && running == 0);
-        }
-    }
-
     #[test]
     fn newer_epoch_wins_and_own_deployment_continues() {
         let mark = |epoch, operation| Mark {
@@ -260,7 +215,8 @@ mod tests {
             epoch,
             operation: uuid::Uuid::from_u128(operation).into(),
         };
-        let app = app(0, 0, true, None);
+        let labels = json!({mark::EPOCH: "7", mark::OPERATION: uuid::Uuid::from_u128(1).to_string()});
+        let app: App = serde_json::from_value(json!({"labels": labels})).unwrap();
         assert!(
             app.check_epoch(&mark(6, 1)).is_err()
                 && app.check_epoch(&mark(7, 1)).is_ok()

@@ -1,7 +1,7 @@
 //! The HTTP client for Marathon and the Mesos masters, and the mapping of their failures to [`Error`].
 //!
-//! Errors are classified by status code and body structure, never by message text. A 409 that lists
-//! `deployments` means a locked app.
+//! Errors are classified by status code and body structure. A 409 that lists `deployments` means a locked
+//! app. Only the limit of deployments has to be recognized by its message.
 
 use std::time::Duration;
 
@@ -12,6 +12,8 @@ use http::{HeaderValue, Method, Request, Uri, header};
 use openstack_client::{HttpResponse, HttpTransport, Limits, Transport};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+use super::app::Identified;
 
 /// Limits of one request; a large cluster's `/state` is long.
 const LIMITS: Limits =
@@ -46,6 +48,9 @@ pub(super) struct Client {
     /// The masters' base URLs.
     masters: Vec<String>,
     authorization: Option<HeaderValue>,
+    master_authorization: Option<HeaderValue>,
+    /// False for a cluster's own master, whose tenant could send the members to any address.
+    follows_redirects: bool,
     wire: CallerTransport,
 }
 
@@ -71,8 +76,15 @@ impl Client {
             base,
             masters,
             authorization,
+            master_authorization: None,
+            follows_redirects: false,
             wire: CallerTransport(wire),
         })
+    }
+
+    /// Marks the masters as the operator's, and sets their credentials. They never get those for Marathon.
+    pub(super) fn with_trusted_masters(self, identity: &Identity) -> Result<Self, Error> {
+        Ok(Self { master_authorization: authorization(identity)?, follows_redirects: true, ..self })
     }
 
     /// Returns the address as configured.
@@ -97,7 +109,8 @@ impl Client {
         path: &str,
         body: Option<&Value>,
     ) -> Result<HttpResponse, Error> {
-        self.send(MARATHON, method, &format!("{}{path}", self.base), body).await
+        let url = format!("{}{path}", self.base);
+        self.send(MARATHON, self.authorization.as_ref(), method, &url, body).await
     }
 
     /// Fetches a Marathon resource, if it exists.
@@ -110,20 +123,51 @@ impl Client {
         }
     }
 
-    /// Returns the masters' base URLs.
-    pub(super) fn masters(&self) -> &[String] {
-        &self.masters
+    /// Sends a request to the leading Mesos master: a `POST` if it has a body, and else a `GET`.
+    pub(super) async fn leader<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<T, Error> {
+        let mut last = no_leader();
+        for master in &self.masters {
+            match self.master(master, path, body).await {
+                Ok(value) => return Ok(value),
+                Err(error) => last = error,
+            }
+        }
+        Err(last)
     }
 
-    /// Fetches a resource from a Mesos master.
-    pub(super) async fn master<T: DeserializeOwned>(&self, base: &str, path: &str) -> Result<T, Error> {
-        let response = self.send(MASTER, Method::GET, &format!("{base}{path}"), None).await?;
-        if response.status.as_u16() == 200 { read(MASTER, &response) } else { Err(refused(&response)) }
+    async fn master<T: DeserializeOwned>(
+        &self,
+        base: &str,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<T, Error> {
+        let method = if body.is_some() { Method::POST } else { Method::GET };
+        let authorization = self.master_authorization.as_ref();
+        let mut response =
+            self.send(MASTER, authorization, method.clone(), &format!("{base}{path}"), body).await?;
+        if response.status.as_u16() == 307 && self.follows_redirects {
+            let url = redirect_target(base, &response)? + path;
+            response = self.send(MASTER, authorization, method, &url, body).await?;
+        }
+        match response.status.as_u16() {
+            200 => read(MASTER, &response),
+            307 => Err(no_leader()),
+            401 | 403 => Err(Error::Refused(format!(
+                "the Mesos master {base} wants other credentials; set drivers.marathon.master_user and \
+                 master_password_file"
+            ))),
+            _ => Err(refused(&response)),
+        }
     }
 
     async fn send(
         &self,
         service: &str,
+        authorization: Option<&HeaderValue>,
         method: Method,
         url: &str,
         body: Option<&Value>,
@@ -135,7 +179,7 @@ impl Client {
         }
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
         let mut request = request.body(body).map_err(|error| Error::Refused(format!("{url}: {error}")))?;
-        if let Some(authorization) = &self.authorization {
+        if let Some(authorization) = authorization {
             request.headers_mut().insert(header::AUTHORIZATION, authorization.clone());
         }
         let mut response = self.wire.send(service, request).await.map_err(transport_error)?;
@@ -161,16 +205,45 @@ pub(super) async fn with_timeout<T>(
     }
 }
 
-/// Returns whether the response is a 409 for a locked app, as opposed to a taken ID.
-pub(super) fn locked(response: &HttpResponse) -> bool {
-    let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-    response.status.as_u16() == 409 && body.get("deployments").is_some_and(Value::is_array)
+fn no_leader() -> Error {
+    Error::Broken("no Mesos master is the leader".to_owned())
+}
+
+/// Returns the base URL of a redirect to the leading master. Its `Location` has no scheme.
+fn redirect_target(base: &str, response: &HttpResponse) -> Result<String, Error> {
+    let location = response.headers.get(header::LOCATION).and_then(|value| value.to_str().ok());
+    let authority = location.and_then(|location| location.strip_prefix("//")?.split('/').next());
+    let authority = authority.ok_or_else(|| {
+        Error::Broken(format!("{base} redirects to {location:?}, which is no Mesos master"))
+    })?;
+    let (scheme, _) = base.split_once("://").unwrap_or(("http", ""));
+    base_url(authority, scheme, MASTER_PORT)
+}
+
+/// Returns the deployments of a 409 for a locked app. A 409 for a taken ID has none.
+pub(super) fn locks(response: &HttpResponse) -> Option<Vec<Identified>> {
+    if response.status.as_u16() != 409 {
+        return None;
+    }
+    let mut body: Value = serde_json::from_slice(&response.body).ok()?;
+    serde_json::from_value(body.get_mut("deployments")?.take()).ok()
+}
+
+/// Returns whether Marathon runs as many deployments as it may. That 403 differs from one for missing rights
+/// only in its message, which names the flag.
+pub(super) fn is_deployment_limit(response: &HttpResponse) -> bool {
+    response.status.as_u16() == 403
+        && String::from_utf8_lossy(&response.body).contains("max_running_deployments")
 }
 
 /// Classifies an error response.
 pub(super) fn refused(response: &HttpResponse) -> Error {
     let message = message(response);
     match response.status.as_u16() {
+        _ if is_deployment_limit(response) => Error::Busy {
+            reason: "Marathon runs as many deployments as its --max_running_deployments allows".to_owned(),
+            retry_after: OVERLOAD_BACKOFF,
+        },
         401 | 403 => Error::Refused(format!("the cluster's credentials were rejected: {message}")),
         404 => Error::Gone(message),
         409 | 429 | 503 => Error::Busy { reason: message, retry_after: OVERLOAD_BACKOFF },
@@ -282,9 +355,9 @@ mod tests {
             assert!(base_url(bad, "http", 1).is_err(), "{bad}");
         }
         let beside = Client::new("http://host:8080", &[], Access::default()).unwrap();
-        assert_eq!(beside.masters(), ["http://host:5050"]);
+        assert_eq!(beside.masters, ["http://host:5050"]);
         let given = Client::new("https://host", &["10.0.0.7".to_owned()], Access::default()).unwrap();
-        assert_eq!(given.masters(), ["https://10.0.0.7:5050"]);
+        assert_eq!(given.masters, ["https://10.0.0.7:5050"]);
         assert!(given.is_for("https://host", &["10.0.0.7".to_owned()], &Access::default()));
         assert!(!given.is_for("https://host", &["10.0.0.8".to_owned()], &Access::default()));
         let broken = "-----BEGIN CERTIFICATE-----\n!\n-----END CERTIFICATE-----\n".to_owned();
@@ -296,8 +369,9 @@ mod tests {
 
     #[test]
     fn two_kinds_of_409_are_distinguished_by_body() {
-        assert!(locked(&response(409, r#"{"message": "x", "deployments": [{"id": "1"}]}"#)));
-        assert!(!locked(&response(409, r#"{"message": "An app with id [/x] already exists."}"#)));
+        let locked = response(409, r#"{"message": "x", "deployments": [{"id": "1"}]}"#);
+        assert_eq!(locks(&locked), Some(vec![Identified { id: "1".to_owned() }]));
+        assert_eq!(locks(&response(409, r#"{"message": "An app with id [/x] already exists."}"#)), None);
     }
 
     #[test]

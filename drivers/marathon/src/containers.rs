@@ -9,9 +9,13 @@ use tokio::time::Instant;
 
 use super::{
     app::App,
-    apps::{self, Outcome, POLL_INTERVAL, RETRY_AFTER},
+    apps::{self, Outcome, OwnDeployment, POLL_INTERVAL},
     client::Client,
-    name, spec,
+    deployments::{self, RETRY_AFTER},
+    name,
+    placement::{self, Agents},
+    run::{self, Run},
+    spec,
 };
 
 /// Attempts after ID conflicts, before the create fails as busy.
@@ -47,31 +51,36 @@ enum Next {
     Request,
     /// Poll again shortly.
     Wait,
-    /// The target state is unreachable, for this reason.
+    /// The process could not be started, for this reason.
     Failed(String),
+    /// The change is not safe in the container's state, for this reason.
+    Unsafe(String),
 }
 
-/// Decides the next action. The app's labels show whether this mark has already requested the change, so it
-/// is requested once. A new owner that resumes the operation does not repeat a restart either.
+/// Decides the next action. The app's labels show whether this operation has already requested the change, so
+/// a container starts once, even if a new owner resumes the operation after the process has exited.
 fn next(app: &App, mark: &Mark, change: Change) -> Next {
-    let asked = if change == Change::Reboot { app.is_by(mark) } else { app.is_of(mark) };
-    let own = asked && app.instances == change.instances();
-    let running = app.tasks_running > 0;
-    match change {
-        Change::Stop if app.instances > 0 => Next::Request,
-        Change::Stop if app.is_locked() || running => Next::Wait,
-        Change::Stop => Next::Done,
-        Change::Reboot if !own => Next::Request,
-        _ if app.instances > 0 && running => {
-            if app.is_locked() {
-                Next::Wait
-            } else {
-                Next::Done
-            }
-        }
-        _ if !own => Next::Request,
-        _ if !app.is_locked() => Next::Done,
-        _ => app.failure().map_or(Next::Wait, Next::Failed),
+    let run = Run::of(app);
+    if change == Change::Stop {
+        return match run {
+            _ if app.instances > 0 => Next::Request,
+            // The request removes the record of the failure.
+            Run::Failed(_) => Next::Request,
+            _ if app.is_locked() || run == Run::Running => Next::Wait,
+            _ => Next::Done,
+        };
+    }
+    let is_stopping = app.instances == 0 && run == Run::Running;
+    let was_requested = app.is_by(mark) && run != Run::Stopped && !is_stopping;
+    match run {
+        _ if change == Change::Reboot && !was_requested => Next::Request,
+        Run::Running if app.instances > 0 && app.is_locked() => Next::Wait,
+        Run::Running if app.instances > 0 => Next::Done,
+        Run::Unreachable(reason) if !was_requested => Next::Unsafe(reason),
+        _ if !was_requested => Next::Request,
+        Run::Failed(reason) => Next::Failed(reason),
+        Run::Exited(_) => Next::Done,
+        _ => Next::Wait,
     }
 }
 
@@ -91,7 +100,7 @@ async fn inspect(
 ) -> Result<Option<(App, ObservedContainer)>, Error> {
     let app_id = name::container(cluster, id);
     let Some(app) = apps::find(client, &app_id).await? else { return Ok(None) };
-    match app.container().filter(|observed| observed.id == id) {
+    match run::container(&app).filter(|observed| observed.id == id) {
         Some(observed) => Ok(Some((app, observed))),
         None => Err(Error::Refused(format!(
             "Marathon app {app_id} already exists and was not created by Jeroboam"
@@ -103,7 +112,7 @@ async fn inspect(
 pub(super) async fn list(client: &Client, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
     let apps = apps::of_cluster(client, cluster).await?;
     let mut observed: Vec<ObservedContainer> =
-        apps.iter().filter_map(App::container).filter(|observed| observed.cluster == cluster).collect();
+        apps.iter().filter_map(run::container).filter(|observed| observed.cluster == cluster).collect();
     if observed.len() > limit::CONTAINERS {
         return Err(Error::Broken(format!(
             "cannot list the cluster's {} containers: the limit is {}",
@@ -171,28 +180,70 @@ pub(super) async fn change(
     change: Change,
 ) -> Result<ObservedContainer, Error> {
     let end = Instant::now() + change.limit().saturating_sub(LAST_REQUEST_RESERVE);
+    // Read before the app, so that the resources of its own task never make its agent look full.
+    let agents = if change == Change::Stop { Agents::default() } else { Agents::fetch(client).await? };
+    let mut is_first_poll = true;
     loop {
         let gone = || Error::Gone(format!("Marathon has no app {}", name::container(cluster, id)));
         let (app, observed) = inspect(client, cluster, id).await?.ok_or_else(gone)?;
         check_owner(mark, &observed)?;
         app.check_epoch(mark)?;
         match next(&app, mark, change) {
+            // A run that ends during its start need not wait for the next poll.
+            Next::Done | Next::Failed(_) if observed.may_restart => end_run(client, &app, mark).await?,
             Next::Done => return Ok(observed),
             Next::Failed(reason) => return Err(Error::Refused(reason)),
-            Next::Wait => {}
+            Next::Unsafe(reason) => return Err(Error::State(reason)),
+            Next::Wait => {
+                // Later polls would judge by outdated agents. The retry of this call fetches them again.
+                let may_move = is_first_poll && app.instances > 0 && app.tasks.is_empty();
+                if let Some(agent) = agents.alternative(&app).filter(|_| may_move) {
+                    let mut body = json!({"labels": spec::marked(&app.labels, mark)});
+                    placement::pin(&mut body, &app, id, agent);
+                    apps::change(client, &app, mark, OwnDeployment::Cancel, &body).await?;
+                }
+            }
             Next::Request => {
-                let body =
-                    json!({"instances": change.instances(), "labels": spec::marked(&app.labels, mark)});
-                if apps::change(client, &app, mark, &body).await? == Outcome::Gone {
+                let labels = spec::marked(&run::without_end(&app), mark);
+                let mut body = json!({"instances": change.instances(), "labels": labels});
+                spec::run_once(&mut body);
+                if change != Change::Stop {
+                    placement::pin(&mut body, &app, id, agents.choose(&app, id)?);
+                }
+                if apps::change(client, &app, mark, OwnDeployment::Await, &body).await? == Outcome::Gone {
                     return Err(gone());
                 }
             }
         }
+        is_first_poll = false;
         if Instant::now() >= end {
-            return Err(apps::still_deploying(&app.deployments));
+            return Err(match Run::of(&app) {
+                Run::Waiting(reason) => Error::Busy { reason, retry_after: RETRY_AFTER },
+                _ => deployments::still_running(&app.deployments),
+            });
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+/// Scales a container's app to zero if its run has ended, and leaves it alone in any other state.
+pub(super) async fn keep_stopped(
+    client: &Client,
+    cluster: ClusterId,
+    mark: &Mark,
+    id: ContainerId,
+) -> Result<(), Error> {
+    let Some((app, observed)) = inspect(client, cluster, id).await? else { return Ok(()) };
+    check_owner(mark, &observed)?;
+    end_run(client, &app, mark).await
+}
+
+async fn end_run(client: &Client, app: &App, mark: &Mark) -> Result<(), Error> {
+    let Some(mut labels) = run::end_labels(client, app).await else { return Ok(()) };
+    labels.extend(app.labels.clone());
+    let labels = spec::marked(&labels, mark);
+    let body = json!({"instances": 0, "labels": labels});
+    apps::change(client, app, mark, OwnDeployment::Cancel, &body).await.map(drop)
 }
 
 /// Removes the app and waits for its deployments to finish. A missing app is not an error.
@@ -212,8 +263,7 @@ pub(super) async fn remove(
             }
             // The app disappears when its removal starts, but its tasks end only with the deployment.
             None => {
-                let deployments =
-                    apps::deployments(client, |app| app == name::container(cluster, id)).await?;
+                let deployments = deployments::of(client, |app| app == name::container(cluster, id)).await?;
                 if deployments.is_empty() {
                     return Ok(());
                 }
@@ -221,7 +271,7 @@ pub(super) async fn remove(
             }
         };
         if Instant::now() >= end {
-            return Err(apps::still_deploying(&deployments));
+            return Err(deployments::still_running(&deployments));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -257,7 +307,9 @@ mod tests {
             (Change::Start, app(1, 1, false, 7, 1), Next::Done),
             (Change::Start, app(1, 1, false, 3, other), Next::Done),
             (Change::Start, app(1, 0, false, 7, 1), Next::Done),
+            (Change::Start, app(1, 0, false, 3, 1), Next::Done),
             (Change::Start, app(1, 0, false, 3, other), Next::Request),
+            (Change::Start, app(0, 1, true, 7, 1), Next::Request),
             (Change::Start, app(1, 0, true, 7, other), Next::Request),
             (Change::Stop, app(1, 1, false, 7, 1), Next::Request),
             (Change::Stop, app(0, 1, true, 3, other), Next::Wait),

@@ -7,12 +7,15 @@ use drivers_core::{
     Connector, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Mark, ObservedContainer,
     ObservedEngine, ObservedWorkload, Progress, Provisioned, WorkloadName, cache::Cache, limit,
 };
-use model::id::{ClusterId, ContainerId, WorkloadId};
+use model::{
+    container::serving::Endpoint,
+    id::{ClusterId, ContainerId, WorkloadId},
+};
 
 use super::{
     client::{Client, with_timeout},
     containers::{self, Change},
-    nodes,
+    nodes::{self, Agents},
     provision::{Marathon, NAME},
     workloads,
 };
@@ -22,6 +25,7 @@ use super::{
 pub struct MesosEngine {
     client: Arc<Client>,
     cluster: ClusterId,
+    agents: Agents,
 }
 
 impl MesosEngine {
@@ -31,23 +35,54 @@ impl MesosEngine {
             Change::Stop => "stop the container",
             Change::Reboot => "restart the container",
         };
-        with_timeout(change.limit(), what, containers::change(&self.client, self.cluster, mark, id, change))
-            .await
+        with_timeout(change.limit(), what, async {
+            let mut observed = containers::change(&self.client, self.cluster, mark, id, change).await?;
+            self.name_nodes(std::slice::from_mut(&mut observed)).await?;
+            Ok(observed)
+        })
+        .await
+    }
+
+    /// Gives each published port the name of its node, from which the API takes the node's public address.
+    /// Marathon knows only the agent's host name.
+    async fn name_nodes(&self, containers: &mut [ObservedContainer]) -> Result<(), Error> {
+        let serving = containers.iter_mut().filter_map(|container| container.serving.as_mut());
+        let endpoints: Vec<&mut Endpoint> = serving.flat_map(|serving| &mut serving.endpoints).collect();
+        if endpoints.is_empty() {
+            return Ok(());
+        }
+        let names = nodes::names(&self.client, self.agents).await?;
+        for endpoint in endpoints {
+            if let Some(name) = names.get(&endpoint.host) {
+                endpoint.node.clone_from(name);
+            }
+        }
+        Ok(())
     }
 }
 
 #[async_trait]
 impl Engine for MesosEngine {
     async fn look(&self) -> Result<ObservedEngine, Error> {
-        with_timeout(limit::LOOK, "report its status", nodes::look(&self.client)).await
+        with_timeout(limit::LOOK, "report its status", nodes::look(&self.client, self.agents)).await
     }
 
     async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
-        with_timeout(limit::LOOK, "list the apps", containers::list(&self.client, cluster)).await
+        with_timeout(limit::LOOK, "list the apps", async {
+            let mut observed = containers::list(&self.client, cluster).await?;
+            self.name_nodes(&mut observed).await?;
+            Ok(observed)
+        })
+        .await
     }
 
     async fn container(&self, id: ContainerId) -> Result<Option<ObservedContainer>, Error> {
-        with_timeout(limit::LOOK, "return the app", containers::find(&self.client, self.cluster, id)).await
+        with_timeout(limit::LOOK, "return the app", async {
+            let mut observed = containers::find(&self.client, self.cluster, id).await?;
+            self.name_nodes(observed.as_mut_slice()).await?;
+            Ok(observed)
+        })
+        .await
     }
 
     async fn create(&self, mark: &Mark, container: &DesiredContainer) -> Result<ObservedContainer, Error> {
@@ -65,6 +100,11 @@ impl Engine for MesosEngine {
 
     async fn stop(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
         self.change(mark, id, Change::Stop).await
+    }
+
+    async fn keep_stopped(&self, mark: &Mark, id: ContainerId) -> Result<(), Error> {
+        let call = containers::keep_stopped(&self.client, self.cluster, mark, id);
+        with_timeout(limit::LOOK, "scale the app to zero", call).await
     }
 
     async fn reboot(&self, mark: &Mark, id: ContainerId) -> Result<ObservedContainer, Error> {
@@ -157,7 +197,12 @@ impl MesosConnector {
 
 impl Connector for MesosConnector {
     fn connect(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<dyn Engine>, Error> {
-        Ok(Arc::new(MesosEngine { client: self.client(cluster, provisioned)?, cluster: cluster.id }))
+        let agents = if cluster.driver == NAME {
+            Agents::External
+        } else {
+            Agents::Provisioned(provisioned.node_addresses.len())
+        };
+        Ok(Arc::new(MesosEngine { client: self.client(cluster, provisioned)?, cluster: cluster.id, agents }))
     }
 }
 

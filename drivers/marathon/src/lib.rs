@@ -8,7 +8,8 @@
 //! from manifest names (`name`).
 //!
 //! Each change starts a deployment that locks the app, and that is polled to its end. If it outlasts the
-//! call, the call fails as busy, and a retry keeps waiting. `apps` describes when a lock is overridden.
+//! call, the call fails as busy, and a retry keeps waiting. `apps` describes when a lock is overridden, and
+//! `placement` how a container is kept from running twice.
 //!
 //! # Fencing
 //! Marathon has no compare-and-swap; an app's `version` is only for rollbacks. So the epoch label is checked
@@ -18,19 +19,21 @@
 //! # Limitations
 //! Pause, logs and exec (which need the agent's API), multi-container pods, the event stream, volumes and
 //! client certificates are not supported.
-//!
-//! This code has not run against a real Mesos. It is tested against a mock that validates requests with
-//! Marathon's published API definitions (`tests/kit/src/backend/marathon`).
 
 mod app;
 mod apps;
 mod client;
 mod containers;
+mod deployments;
 mod engine;
+mod groups;
 mod manifest;
 mod name;
 mod nodes;
+mod placement;
 mod provision;
+mod queue;
+mod run;
 mod services;
 mod spec;
 mod workloads;

@@ -13,6 +13,9 @@ use serde_json::{Map, Value, json};
 
 use super::spec;
 
+/// Linux passes no longer argument or variable to a program.
+const MAX_EXPANDED: usize = 128 << 10;
+
 /// The app that a manifest describes.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Wanted {
@@ -84,13 +87,17 @@ fn container(object: &Object<'_>) -> Result<Map<String, Value>, Error> {
     let image = object.text("image")?.ok_or_else(|| object.invalid("image", "is missing"))?;
     let always = object.text("imagePullPolicy")? == Some("Always");
     let mut image = json!({"image": docker::image(image)?, "forcePullImage": always});
-    let mut args = object.texts("command")?;
+    let variables = environment(&object.objects("env")?)?;
+    let expanded = |key: &str| -> Result<Vec<String>, Error> {
+        object.texts(key)?.iter().map(|text| expand(text, &variables)).collect()
+    };
+    let mut args = expanded("command")?;
     if !args.is_empty() {
         // Overriding the entrypoint also discards the image's default arguments.
         let program = args.remove(0);
         image["parameters"] = json!([{"key": "entrypoint", "value": program}]);
     }
-    args.extend(object.texts("args")?);
+    args.extend(expanded("args")?);
     let ports = object.objects("ports")?.iter().map(port).collect::<Result<Vec<_>, _>>()?;
     let mut body = Map::new();
     if !args.is_empty() {
@@ -99,7 +106,7 @@ fn container(object: &Object<'_>) -> Result<Map<String, Value>, Error> {
     let (processors, memory) = resources(&object.object("resources")?)?;
     body.insert("cpus".to_owned(), processors.into());
     body.insert("mem".to_owned(), memory.into());
-    body.insert("env".to_owned(), environment(&object.objects("env")?)?.into());
+    body.insert("env".to_owned(), variables.into());
     body.insert("container".to_owned(), json!({"type": "DOCKER", "docker": image, "portMappings": ports}));
     if let Some(probe) = probe(&object.object("livenessProbe")?)? {
         body.insert("healthChecks".to_owned(), json!([probe]));
@@ -151,11 +158,36 @@ fn environment(objects: &[Object<'_>]) -> Result<Map<String, Value>, Error> {
     for object in objects {
         object.only(&["name", "value"])?;
         let name = object.text("name")?.unwrap_or_default();
-        let value = object.text("value")?.unwrap_or_default();
-        docker::variable(name, value)?;
+        let value = expand(object.text("value")?.unwrap_or_default(), &all)?;
+        docker::variable(name, &value)?;
         all.insert(name.to_owned(), value.into());
     }
     Ok(all)
+}
+
+/// Replaces `$(NAME)` with the variable's value and `$$` with `$`, as Kubernetes does. A reference to an
+/// unknown variable stays.
+fn expand(text: &str, variables: &Map<String, Value>) -> Result<String, Error> {
+    let mut expanded = String::new();
+    let mut rest = text;
+    while let Some((before, after)) = rest.split_once('$') {
+        let reference = after.strip_prefix('(').and_then(|inner| inner.split_once(')'));
+        let (replacement, remaining) = match reference {
+            Some((name, remaining)) => match variables.get(name).and_then(Value::as_str) {
+                Some(value) => (value.to_owned(), remaining),
+                None => (format!("$({name})"), remaining),
+            },
+            None => ("$".to_owned(), after.strip_prefix('$').unwrap_or(after)),
+        };
+        expanded.extend([before, &replacement]);
+        if expanded.len() > MAX_EXPANDED {
+            return Err(Error::Refused(format!(
+                "an argument or a variable expands to more than {MAX_EXPANDED} bytes"
+            )));
+        }
+        rest = remaining;
+    }
+    Ok(expanded + rest)
 }
 
 fn port(object: &Object<'_>) -> Result<Value, Error> {
@@ -371,6 +403,17 @@ mod tests {
             "parameters": [{"key": "entrypoint", "value": "run"}],
         });
         assert_eq!(body["container"], json!({"type": "DOCKER", "docker": docker, "portMappings": [mapping]}));
+    }
+
+    #[test]
+    fn variables_are_expanded_as_in_kubernetes() {
+        let env = json!([{"name": "A", "value": "x$(B)"}, {"name": "B", "value": "$(A)-y"}]);
+        let args = ["$(B)", "$$(A)", "$(date) $A $", "$(A"];
+        let body = pod_of(json!({"image": "i", "env": env, "args": args})).unwrap().body;
+        assert_eq!(body["env"], json!({"A": "x$(B)", "B": "x$(B)-y"}));
+        assert_eq!(body["args"], json!(["x$(B)-y", "$(A)", "$(date) $A $", "$(A"]));
+        let doubling = (0..30).map(|_| json!({"name": "A", "value": "a$(A)$(A)"}));
+        assert!(pod_of(json!({"image": "i", "env": Vec::from_iter(doubling)})).is_err());
     }
 
     #[test]

@@ -17,9 +17,9 @@ const WORK: &str = "run";
 /// The name of a cluster's record within its group.
 const RECORD: &str = "cluster";
 
-/// Returns the prefix of a cluster's app IDs.
+/// Returns the ID of a cluster's group.
 pub(super) fn group(cluster: ClusterId) -> String {
-    format!("/{ROOT}/{cluster}/")
+    format!("/{ROOT}/{cluster}")
 }
 
 /// Returns the ID of a cluster's record.

@@ -1,12 +1,27 @@
 //! Observes Marathon's version, and the agents of the leading Mesos master.
+//!
+//! Mesos drops an agent from its list after 75 s of silence, and from then on only counts it as unreachable.
+//! That count also has every agent whose server we have deleted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use drivers_core::{Error, ObservedEngine, ObservedNode};
 use model::cluster::Health;
 use serde::Deserialize;
 
 use super::client::Client;
+
+/// The attribute in which the boot script gives an agent the name of its node.
+const NODE_ATTRIBUTE: &str = "jeroboam.node";
+
+/// Whose servers the agents run on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Agents {
+    /// The operator's.
+    External,
+    /// The cluster's own, of which there are this many.
+    Provisioned(usize),
+}
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
@@ -19,13 +34,11 @@ struct Info {
 #[serde(default)]
 struct State {
     version: Option<String>,
-    /// This master's PID.
-    pid: String,
-    /// The leader's PID, according to this master.
-    leader: Option<String>,
     slaves: Vec<Agent>,
     /// Agents that have not re-registered since this master became leader.
     recovered_slaves: Vec<Agent>,
+    /// A count, which Mesos writes with a decimal point.
+    unreachable_slaves: f64,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -37,6 +50,13 @@ struct Agent {
     pid: String,
     active: bool,
     resources: Resources,
+    attributes: BTreeMap<String, serde_json::Value>,
+}
+
+impl Agent {
+    fn node_name(&self) -> Option<&str> {
+        self.attributes.get(NODE_ATTRIBUTE)?.as_str()
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -48,52 +68,71 @@ struct Resources {
 }
 
 /// Returns the versions, the health and the nodes.
-pub(super) async fn look(client: &Client) -> Result<ObservedEngine, Error> {
+pub(super) async fn look(client: &Client, agents: Agents) -> Result<ObservedEngine, Error> {
     let info: Option<Info> = client.show("/v2/info").await?;
     let info = info.ok_or_else(|| {
         Error::Broken("the endpoint is not a Marathon server: /v2/info was not found".to_owned())
     })?;
-    let state = leading(client).await?;
-    observed(info.version, state).bounded()
+    let state: State = client.leader("/state", None).await?;
+    observed(info.version, state, agents).bounded()
 }
 
-/// Fetches the state of the leading master; the others know no agents.
-async fn leading(client: &Client) -> Result<State, Error> {
-    let mut last = Error::Broken("no Mesos master is the leader".to_owned());
-    for master in client.masters() {
-        match client.master::<State>(master, "/state").await {
-            Ok(state) if state.leader.as_ref() == Some(&state.pid) => return Ok(state),
-            Ok(_) => {}
-            Err(error) => last = error,
-        }
+/// Returns the names of the cluster's own nodes by the host names of their agents.
+pub(super) async fn names(client: &Client, agents: Agents) -> Result<BTreeMap<String, String>, Error> {
+    if agents == Agents::External {
+        return Ok(BTreeMap::new());
     }
-    Err(last)
+    let state: State = client.leader("/state", None).await?;
+    let name = |agent: &Agent| Some((agent.hostname.clone(), agent.node_name()?.to_owned()));
+    Ok(state.slaves.iter().filter_map(name).collect())
 }
 
-fn observed(version: Option<String>, state: State) -> ObservedEngine {
-    let lost = state.recovered_slaves.into_iter().map(|agent| Agent { active: false, ..agent });
-    let mut nodes: Vec<ObservedNode> = state.slaves.into_iter().chain(lost).map(node).collect();
+fn observed(version: Option<String>, state: State, agents: Agents) -> ObservedEngine {
+    let recovered = state.recovered_slaves.into_iter().map(|agent| Agent { active: false, ..agent });
+    let listed: Vec<Agent> = state.slaves.into_iter().chain(recovered).collect();
+    // The agents of earlier releases lack the attribute.
+    let lists_workers = agents != Agents::External && listed.iter().all(|agent| agent.node_name().is_some());
+    let mut nodes: Vec<ObservedNode> = listed.into_iter().map(|agent| node(agent, agents)).collect();
+    // An agent that has registered again is listed twice for a while.
+    let ready: BTreeSet<String> =
+        nodes.iter().filter(|node| node.ready).map(|node| node.name.clone()).collect();
+    nodes.retain(|node| node.ready || !ready.contains(&node.name));
     nodes.sort_by(|a, b| (&a.name, &a.external_id).cmp(&(&b.name, &b.external_id)));
     let word = |ready: bool| if ready { "True" } else { "False" }.to_owned();
     let mut health_reason: BTreeMap<String, String> =
         nodes.iter().map(|node| (format!("{}.Ready", node.name), word(node.ready))).collect();
     health_reason.insert("api".to_owned(), "ok".to_owned());
-    let healthy = !nodes.is_empty() && nodes.iter().all(|node| node.ready);
+    let unreachable = whole(state.unreachable_slaves);
+    let missing = match agents {
+        Agents::External if unreachable > 0 => Some(format!(
+            "{unreachable} unreachable; start them again, or call Mesos' MARK_AGENT_GONE for those that are \
+             gone for good"
+        )),
+        Agents::Provisioned(expected) if nodes.len() < expected => {
+            Some(format!("only {} of {expected} are registered with the Mesos master", nodes.len()))
+        }
+        _ if nodes.is_empty() => Some("none is registered with the Mesos master".to_owned()),
+        _ => None,
+    };
+    let healthy = missing.is_none() && nodes.iter().all(|node| node.ready);
+    health_reason.extend(missing.map(|reason| ("agents".to_owned(), reason)));
     ObservedEngine {
         coe_version: version,
         container_version: state.version,
         health: Some(if healthy { Health::Healthy } else { Health::Unhealthy }),
         health_reason,
         nodes,
+        lists_workers,
     }
 }
 
-fn node(agent: Agent) -> ObservedNode {
+fn node(agent: Agent, agents: Agents) -> ObservedNode {
+    let name = agent.node_name().filter(|_| agents != Agents::External).unwrap_or(&agent.hostname).to_owned();
     let address =
         agent.pid.split_once('@').and_then(|(_, at)| at.rsplit_once(':')).map(|(host, _)| host.to_owned());
     ObservedNode {
         external_id: agent.id,
-        name: agent.hostname,
+        name,
         address,
         image: None,
         group: None,
@@ -129,7 +168,8 @@ mod tests {
         };
         let state = json!({"version": "1.11.0", "pid": "master@a:5050", "leader": "master@a:5050",
             "slaves": [agent("2", true), agent("1", true)], "recovered_slaves": [agent("3", true)]});
-        let observed = observed(Some("1.11.24".to_owned()), serde_json::from_value(state).unwrap());
+        let observed =
+            observed(Some("1.11.24".to_owned()), serde_json::from_value(state).unwrap(), Agents::External);
         let nodes: Vec<_> = observed.nodes.iter().map(|node| (node.name.as_str(), node.ready)).collect();
         assert_eq!(nodes, [("host-1", true), ("host-2", true), ("host-3", false)]);
         let first = observed.nodes.first().unwrap();

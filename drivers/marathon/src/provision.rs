@@ -4,25 +4,24 @@
 //! requested. The label `attach_to` on a template or cluster selects one of the configured servers, and is
 //! optional if there is only one. IDs and labels separate clusters, but do not isolate untrusted tenants.
 //!
-//! Provisioning creates only the cluster's record, a labelled app without instances. It is deleted last, when
-//! no other app or deployment of the cluster is left. An app with that ID but without our labels is never
+//! Provisioning creates only the cluster's record, a labelled app without instances. It is deleted when no
+//! other app or deployment of the cluster is left, and the group after it. An app with that ID but without our labels is never
 //! adopted or deleted.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use drivers_core::{
-    Access, DesiredCluster, Error, Mark, Phase, Progress, Provisioned, Provisioner, TaggedResource, limit,
-    mark,
+    Access, DesiredCluster, Error, Identity, Mark, Phase, Progress, Provisioned, Provisioner, TaggedResource,
+    limit, mark,
 };
 use model::id::ClusterId;
-use serde_json::json;
 
 use super::{
     app::App,
     apps,
     client::{Client, with_timeout},
-    name, spec,
+    deployments, groups, name, spec,
 };
 
 /// The driver name.
@@ -33,6 +32,9 @@ pub const LABEL: &str = labels::ATTACH_TO.name;
 
 /// Attempts after conflicts with concurrent creates.
 const MAX_ATTEMPTS: u32 = 15;
+/// The most deployments that a cluster's deletion has at a time, so that Marathon's limit leaves room for its
+/// other users.
+const MAX_REMOVALS: usize = 20;
 /// Poll interval for unfinished work.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
@@ -43,8 +45,10 @@ pub struct Server {
     pub address: String,
     /// The masters' hosts; if empty, Marathon's host.
     pub masters: Vec<String>,
-    /// The CA and the credentials.
+    /// The CA, and the credentials for Marathon.
     pub access: Access,
+    /// The credentials for the masters.
+    pub master_identity: Identity,
 }
 
 /// The configuration of the driver.
@@ -82,8 +86,9 @@ impl Marathon {
     /// Creates the provisioner. Fails if a server's address is invalid.
     pub fn new(settings: Settings) -> Result<Self, Error> {
         let mut servers = BTreeMap::new();
-        for (name, Server { address, masters, access }) in settings.servers {
-            servers.insert(name, Arc::new(Client::new(&address, &masters, access)?));
+        for (name, Server { address, masters, access, master_identity }) in settings.servers {
+            let client = Client::new(&address, &masters, access)?.with_trusted_masters(&master_identity)?;
+            servers.insert(name, Arc::new(client));
         }
         Ok(Self { servers })
     }
@@ -119,14 +124,7 @@ impl Marathon {
     async fn create(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<Provisioned>, Error> {
         let client = self.server(cluster)?;
         let id = name::cluster(cluster.id);
-        let record = json!({
-            "id": id,
-            "instances": 0,
-            "cmd": "true",
-            "cpus": spec::PROCESSORS,
-            "mem": spec::MIN_MEMORY_MIB,
-            "labels": spec::labels(mark),
-        });
+        let record = spec::record(&id, &spec::labels(mark));
         for _ in 0..MAX_ATTEMPTS {
             match apps::find(client, &id).await? {
                 Some(app) if is_of(&app, cluster.id) => return Ok(Progress::Done(provisioned(client, &app))),
@@ -150,13 +148,17 @@ impl Marathon {
         let record = name::cluster(cluster.id);
         let apps = apps::of_cluster(client, cluster.id).await?;
         let (own, others): (Vec<App>, Vec<App>) = apps.into_iter().partition(|app| app.id == record);
-        let group = name::group(cluster.id);
-        let deployments = apps::deployments(client, |app| app.starts_with(&group)).await?;
+        let prefix = format!("{}/", name::group(cluster.id));
+        let deployments = deployments::of(client, |app| app.starts_with(&prefix)).await?;
         if own.is_empty() && others.is_empty() && deployments.is_empty() {
+            groups::remove_if_empty(client, cluster.id).await?;
             return Ok(Progress::Done(()));
         }
+        // The removal of a locked app takes the place of its deployment, which may never end by itself.
+        let (locked, unlocked): (Vec<&App>, Vec<&App>) = others.iter().partition(|app| app.is_locked());
+        let room = MAX_REMOVALS.saturating_sub(deployments.len());
         // The whole cluster is being deleted, and the marks of its apps are older than this one.
-        for app in &others {
+        for app in locked.into_iter().take(MAX_REMOVALS).chain(unlocked.into_iter().take(room)) {
             apps::remove(client, app, mark).await?;
         }
         if others.is_empty() && deployments.is_empty() {

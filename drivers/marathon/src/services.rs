@@ -10,7 +10,11 @@ use drivers_core::{DesiredWorkload, Error, WorkloadName};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::{app::App, manifest::Object, name};
+use super::{
+    app::{App, TaskState},
+    manifest::Object,
+    name,
+};
 
 /// On a record, the label with the service's definition. On a port mapping, the label with the service's
 /// name.
@@ -166,14 +170,13 @@ pub(super) fn same(reported: &[Value], wanted: &[Value]) -> bool {
     keys(reported) == keys(wanted)
 }
 
-/// Returns a service's address: the host and port of its first task.
+/// Returns a service's address: the host and port of its first running task.
 pub(super) fn address(name: &WorkloadName, apps: &[App]) -> Option<String> {
     let near = |app: &&App| name::of_work(&app.id).is_some_and(|work| work.namespace == name.namespace);
     apps.iter().filter(near).find_map(|app| {
         let mappings = ports(app.container.as_ref()?);
         let index = mappings.iter().position(|mapping| service_of(mapping) == Some(name.name.as_str()))?;
-        let task = app.tasks.first()?;
-        Some(format!("{}:{}", task.host.as_ref()?, task.ports.get(index)?))
+        app.task_in(TaskState::Running)?.address(index)
     })
 }
 

@@ -1,25 +1,23 @@
 //! Converts a container spec to a Marathon app definition.
 //!
-//! On every engine a container runs once per start, but Marathon restarts exited tasks. So the app has a
-//! backoff of [`RESTART_DELAY_S`]. An explicit start does not wait for it, because changing the app resets
-//! the backoff.
-//!
 //! Mesos requires a memory limit, which defaults to [`MEMORY_MIB`].
 
 use std::collections::BTreeMap;
 
 use drivers_core::{DesiredContainer, Error, Mark, limit, mark};
 use drivers_engines::docker::spec as docker;
+use model::container::Port;
 use serde_json::{Map, Value, json};
 
-/// Marathon's backoff before it restarts an exited task: a year.
-const RESTART_DELAY_S: u32 = 365 * 24 * 3600;
+/// Marathon's backoff before it restarts an exited task; changing the app resets it. Marathon sets an Akka timer for it, and one of more than
+/// 248 days fails in a way that stops all launches on that Marathon.
+const RESTART_DELAY_S: u32 = 180 * 24 * 3600;
 /// The default memory, in MiB.
 pub(super) const MEMORY_MIB: u64 = 128;
 /// The default number of CPUs.
 pub(super) const PROCESSORS: f64 = 0.1;
 /// The least memory with which Mesos can start a task, in MiB.
-pub(super) const MIN_MEMORY_MIB: u64 = 32;
+const MIN_MEMORY_MIB: u64 = 32;
 
 /// Builds the definition of a stopped container.
 pub(super) fn container(id: &str, mark: &Mark, desired: &DesiredContainer) -> Result<Value, Error> {
@@ -36,6 +34,7 @@ pub(super) fn container(id: &str, mark: &Mark, desired: &DesiredContainer) -> Re
     let mut labels = labels(mark);
     labels.insert(mark::CONTAINER.to_owned(), desired.id.to_string().into());
     labels.insert(mark::NAME.to_owned(), spec.name.clone().into());
+    let mapping = |port: &Port| json!({"containerPort": port.container_port, "hostPort": port.host_port, "protocol": port.protocol()});
     let mut app = json!({
         "id": id,
         "instances": 0,
@@ -43,10 +42,12 @@ pub(super) fn container(id: &str, mark: &Mark, desired: &DesiredContainer) -> Re
         "mem": memory.map_or(MEMORY_MIB, mib),
         "env": environment(&spec.environment)?,
         "labels": labels,
-        "container": {"type": "DOCKER", "docker": {"image": docker::image(&spec.image)?}, "portMappings": []},
+        "container": {
+            "type": "DOCKER",
+            "docker": {"image": docker::image(&spec.image)?},
+            "portMappings": Vec::from_iter(spec.ports.iter().map(mapping)),
+        },
         "networks": [{"mode": "container/bridge"}],
-        "backoffSeconds": RESTART_DELAY_S,
-        "maxLaunchDelaySeconds": RESTART_DELAY_S,
         // Never run two instances at once.
         "upgradeStrategy": {"minimumHealthCapacity": 0, "maximumOverCapacity": 0},
         "taskKillGracePeriodSeconds": limit::GRACE.as_secs(),
@@ -54,7 +55,31 @@ pub(super) fn container(id: &str, mark: &Mark, desired: &DesiredContainer) -> Re
     if !words.is_empty() {
         app["args"] = words.into();
     }
+    run_once(&mut app);
     Ok(app)
+}
+
+/// Sets the fields that make Marathon's relaunches rare; `placement` makes them fail. Each start sets them again,
+/// because the apps of earlier releases have other values.
+pub(super) fn run_once(app: &mut Value) {
+    app["backoffSeconds"] = RESTART_DELAY_S.into();
+    app["maxLaunchDelaySeconds"] = RESTART_DELAY_S.into();
+    // By default, a task behind a network partition is replaced while it still runs.
+    app["unreachableStrategy"] = "disabled".into();
+}
+
+/// Builds the definition of a record: an app that never runs, and only holds labels.
+pub(super) fn record(id: &str, labels: &Map<String, Value>) -> Value {
+    json!({
+        "id": id,
+        "instances": 0,
+        "cmd": "true",
+        "cpus": PROCESSORS,
+        "mem": MIN_MEMORY_MIB,
+        "labels": labels,
+        // Without the field, the app would take one of Marathon's 10,001 service ports.
+        "portDefinitions": [],
+    })
 }
 
 /// Returns a mark as app labels.

@@ -16,10 +16,10 @@ use serde_json::{Map, Value, json};
 use uuid::Uuid;
 
 use super::{
-    app::{App, Task},
-    apps::{self, Outcome},
+    app::{App, TaskState},
+    apps::{self, Outcome, OwnDeployment},
     client::Client,
-    manifest, name, services, spec,
+    deployments, manifest, name, services, spec,
 };
 
 /// Label with the digest of the last applied definition.
@@ -87,16 +87,8 @@ pub(super) async fn apply(
     let labels = record(mark, desired, &wanted);
     let id = name::record(cluster, &desired.name);
     let Some(app) = apps::find(client, &id).await? else {
-        let definition = json!({
-            "id": id,
-            "instances": 0,
-            "cmd": "true",
-            "cpus": spec::PROCESSORS,
-            "mem": spec::MIN_MEMORY_MIB,
-            "labels": labels,
-        });
         // After a conflict, the next call finds the existing record.
-        apps::create(client, &definition).await?;
+        apps::create(client, &spec::record(&id, &labels)).await?;
         return Ok(working());
     };
     check_owner(&app, mark, desired.id)?;
@@ -105,7 +97,7 @@ pub(super) async fn apply(
         |(key, value): (&String, &Value)| app.labels.get(key).map(String::as_str) == value.as_str();
     let has_labels = app.labels.len() == labels.len() && labels.iter().all(has_label);
     if !has_labels {
-        apps::change(client, &app, mark, &json!({ "labels": labels })).await?;
+        apps::change(client, &app, mark, OwnDeployment::Await, &json!({ "labels": labels })).await?;
         return Ok(working());
     }
     let apps = apps::of_cluster(client, cluster).await?;
@@ -169,8 +161,7 @@ fn digest(cluster: ClusterId, wanted: &manifest::Wanted) -> String {
     Uuid::new_v5(&cluster.uuid(), whole.as_bytes()).to_string()
 }
 
-/// Updates the app that runs the pods, and returns whether a change is in progress. A crash-looping
-/// deployment never ends, so it does not count; later polls report the failure.
+/// Updates the app that runs the pods, and returns whether a change is in progress.
 async fn reconcile_pods(
     client: &Client,
     cluster: ClusterId,
@@ -196,14 +187,34 @@ async fn reconcile_pods(
     let as_defined =
         app.labels.get(DIGEST) == Some(&digest(cluster, wanted)) && services::same(&reported, &ports);
     if as_defined && u64::from(app.instances) == wanted.instances {
-        return Ok(app.is_locked() && app.failure().is_none());
+        return is_deploying(client, app, mark).await;
     }
-    if as_defined {
-        apps::change(client, app, mark, &json!({"instances": wanted.instances})).await?;
+    let change = if as_defined {
+        json!({"instances": wanted.instances})
     } else {
-        apps::redefine(client, app, mark, &Value::Object(body)).await?;
-    }
+        // An update keeps the fields that it omits.
+        for optional in ["args", "constraints", "healthChecks"] {
+            body.entry(optional).or_insert_with(|| json!([]));
+        }
+        Value::Object(body)
+    };
+    apps::change(client, app, mark, OwnDeployment::Await, &change).await?;
     Ok(true)
+}
+
+/// Returns whether a deployment of the app is worth waiting for. One whose tasks fail or fit no agent may
+/// never end; later polls report its state.
+async fn is_deploying(client: &Client, app: &App, mark: &Mark) -> Result<bool, Error> {
+    if app.failure().is_none() && app.unschedulable.is_none() {
+        return Ok(app.is_locked());
+    }
+    // It would count toward Marathon's limit for good. Only a rolling update still needs it, to end the
+    // outdated tasks.
+    if !app.has_outdated_tasks() {
+        app.check_epoch(mark)?;
+        deployments::cancel(client, &app.deployments).await?;
+    }
+    Ok(false)
 }
 
 /// Updates the ports of a namespace's apps to match its services, except `without`. Returns whether a change
@@ -224,7 +235,7 @@ async fn reconcile_ports(
         }
         if let Some(mut body) = services::missing(app, &all) {
             body["labels"] = spec::marked(&app.labels, mark).into();
-            begun |= apps::change(client, app, mark, &body).await? != Outcome::Gone;
+            begun |= apps::change(client, app, mark, OwnDeployment::Await, &body).await? != Outcome::Gone;
         }
     }
     Ok(begun)
@@ -241,7 +252,7 @@ pub(super) async fn withdraw(
     let record = name::record(cluster, name);
     let work = name::work(cluster, name);
     let Some(app) = apps::find(client, &record).await? else {
-        let deployments = apps::deployments(client, |app| app == record || app == work).await?;
+        let deployments = deployments::of(client, |app| app == record || app == work).await?;
         return Ok(if deployments.is_empty() { Progress::Done(()) } else { working() });
     };
     if check_owner(&app, mark, id).is_err() {
@@ -258,7 +269,7 @@ pub(super) async fn withdraw(
     {
         apps::remove(client, &app, mark).await?;
         return Ok(working());
-    } else if !apps::deployments(client, |app| app == work).await?.is_empty() {
+    } else if !deployments::of(client, |app| app == work).await?.is_empty() {
         return Ok(working());
     }
     apps::remove(client, &app, mark).await?;
@@ -293,18 +304,43 @@ fn observed(record: &App, apps: &[App]) -> Option<ObservedWorkload> {
         return Some(observed);
     };
     let ready = if app.health_checks.is_empty() { app.tasks_running } else { app.tasks_healthy };
-    if ready >= app.instances {
+    // The pods of the former manifest say nothing about the present one.
+    if ready >= app.instances && !app.has_outdated_tasks() {
         observed.status = WorkloadStatus::Running;
     } else if let Some(failure) = app.failure() {
         observed.status = WorkloadStatus::Failed;
         observed.reason = Some(failure);
+    } else {
+        observed.reason.clone_from(&app.unschedulable);
     }
     if observed.name.kind == WorkloadKind::Pod {
         observed.host = app.tasks.first().and_then(|task| task.host.clone());
-        observed.address = app.tasks.first().and_then(Task::address);
+        observed.address = app.task_in(TaskState::Running).and_then(|task| task.address(0));
     } else {
         observed.replicas = u32::try_from(app.tasks.len()).ok();
         observed.ready = Some(ready);
     }
     Some(observed)
+}
+
+#[test]
+fn the_pods_of_a_former_manifest_do_not_hide_a_failed_update() {
+    let id = Uuid::from_u128(1).to_string();
+    let labels = json!({mark::CLUSTER: id, mark::WORKLOAD: id});
+    let record = json!({"id": format!("/jeroboam/{id}/rc/default/web"), "labels": labels});
+    let pods = json!({
+        "id": format!("/jeroboam/{id}/run/rc/default/web"),
+        "labels": labels,
+        "instances": 1,
+        "tasksRunning": 1,
+        "tasks": [{"state": "TASK_RUNNING", "version": "2025"}],
+        "versionInfo": {"lastConfigChangeAt": "2026"},
+        "lastTaskFailure": {"message": "no such image", "version": "2026"},
+    });
+    let [record, pods]: [App; 2] = [record, pods].map(|app| serde_json::from_value(app).unwrap());
+    let observed = observed(&record, &[pods]).unwrap();
+    assert_eq!(
+        (observed.status, observed.reason.as_deref()),
+        (WorkloadStatus::Failed, Some("no such image"))
+    );
 }

@@ -155,7 +155,7 @@ async fn the_operators_credentials_are_sent_only_for_their_own_driver() {
 
     let access = Access { authority: None, identity: Identity::Token("operator".to_owned()) };
     let kubernetes = kubeconfig::Server { address: address.clone(), access: access.clone() };
-    let marathon = drivers_marathon::Server { address: address.clone(), masters: Vec::new(), access };
+    let marathon = drivers_marathon::Server { address: address.clone(), access, ..Default::default() };
     let settings = Settings {
         attach: Some(attach::Settings {
             servers: [("lab".to_owned(), kubernetes)].into(),

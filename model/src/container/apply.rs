@@ -17,7 +17,9 @@ use crate::{
     quota::{Resource, counter},
     record,
     tables::Fault,
-    template, weight,
+    template,
+    version::Gate,
+    weight,
 };
 
 /// Creates a container's record and queues the operation that creates it in the engine.
@@ -83,7 +85,13 @@ fn validate_create(
             format!("cluster {} is being deleted", cluster.id),
         );
     }
-    if cluster.coe == "mesos" && (command.spec.serves() || command.spec.registry.is_some()) {
+    if cluster.coe == "mesos" && context.is_open(Gate::PortsOnMesos) {
+        if command.spec.is_supervised() || command.spec.registry.is_some() {
+            let message = "restart_policy, health_check, replicas and registry need the COE swarm or \
+                           swarm-mode; on Mesos, create an rc";
+            return refuse(Class::Invalid, "coe-unfit", message);
+        }
+    } else if cluster.coe == "mesos" && (command.spec.serves() || command.spec.registry.is_some()) {
         let message = "ports, restart_policy, health_check, replicas and registry need the COE swarm or \
                        swarm-mode; on Mesos, create an rc";
         return refuse(Class::Invalid, "coe-unfit", message);

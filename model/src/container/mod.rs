@@ -169,10 +169,12 @@ impl ContainerSpec {
 
     /// Returns whether it has ports, a restart policy, a health check or several replicas.
     pub fn serves(&self) -> bool {
-        !self.ports.is_empty()
-            || self.restart_policy() != RestartPolicy::No
-            || self.health_check.is_some()
-            || self.replicas.is_some()
+        !self.ports.is_empty() || self.is_supervised()
+    }
+
+    /// Returns whether it has a restart policy, a health check or several replicas.
+    fn is_supervised(&self) -> bool {
+        self.restart_policy() != RestartPolicy::No || self.health_check.is_some() || self.replicas.is_some()
     }
 
     /// Returns whether it has a field of cluster version 15.

@@ -25,6 +25,9 @@ pub const MAX_PORTS: usize = 16;
 /// The host ports that are assigned if the user names none.
 pub const ASSIGNED: RangeInclusive<u32> = 30_000..=32_767;
 
+/// The same on Mesos, whose agents offer no others by default.
+const ASSIGNED_ON_MESOS: RangeInclusive<u32> = 31_000..=32_000;
+
 /// A port of a container that is reachable from outside.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct Port {
@@ -94,6 +97,7 @@ pub(super) fn assign(
     }
     // In swarm mode, each replica has a node of its own.
     let count = if cluster.coe == "swarm" { command.spec.replica_count() } else { 1 };
+    let range = if cluster.coe == "mesos" { ASSIGNED_ON_MESOS } else { ASSIGNED };
     let mut ports = Vec::from_iter(command.spec.ports.iter().map(|port| Port { count, ..*port }));
     let mut taken = taken(context, command)?;
     taken.retain(|(udp, number)| {
@@ -106,11 +110,10 @@ pub(super) fn assign(
         if port.host_port == 0 {
             // Not always from the first: another program on the host may use that one.
             let bytes = command.id.bytes().iter();
-            let start = bytes.fold(0, |sum, byte| (sum * 256 + usize::from(*byte)) % ASSIGNED.count());
-            let numbers = ASSIGNED.skip(start).chain(ASSIGNED.take(start));
+            let start = bytes.fold(0, |sum, byte| (sum * 256 + usize::from(*byte)) % range.clone().count());
+            let numbers = range.clone().skip(start).chain(range.clone().take(start));
             let mut candidates = numbers.map(|host_port| Port { host_port, ..*port });
-            let is_free =
-                |port: &Port| port.host_ports().end <= ASSIGNED.end() + 1 && conflict(port).is_none();
+            let is_free = |port: &Port| port.host_ports().end <= range.end() + 1 && conflict(port).is_none();
             match candidates.find(is_free) {
                 Some(free) => *port = free,
                 None => {

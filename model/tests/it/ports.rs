@@ -83,3 +83,22 @@ fn an_assigned_port_is_neither_named_nor_reserved() {
     assert_eq!(host_ports(&world, 20), [30_000, 30_001]);
     assert_eq!(world.refused(create(10, 21, &[0], all_but_two)).code, "ports-exhausted");
 }
+
+#[test]
+fn on_mesos_ports_come_from_the_agents_range_once_the_gate_is_open() {
+    let on_mesos = |mut world: World| {
+        let template = world.template(2, "mesos");
+        world.cluster(10, template);
+        world
+    };
+    assert_eq!(on_mesos(World::at_version(22)).refused(create(10, 20, &[0], |_| ())).code, "coe-unfit");
+    let mut world = on_mesos(World::new());
+    for number in 20..40 {
+        world.done(create(10, number * 997, &[0], |_| ()));
+        assert!((31_000..=32_000).contains(&host_ports(&world, number * 997)[0]));
+    }
+    assert_eq!(
+        world.refused(create(10, 40, &[0], |create| create.spec.replicas = Some(2))).code,
+        "coe-unfit"
+    );
+}

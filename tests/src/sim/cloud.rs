@@ -232,6 +232,7 @@ fn seen(id: ContainerId, found: &Made) -> ObservedContainer {
     ObservedContainer {
         serving: None,
         replicas: None,
+        may_restart: false,
         id,
         cluster: found.cluster,
         external_id: found.number.to_string(),

@@ -58,7 +58,6 @@ function parsePorts(text) {
 function servingFields() {
   const policies = [['no', 'Never'], ['on-failure', 'After a failure'], ['always', 'Always']];
   return [
-    textField('Ports', 'ports', {}, 'Optional. Such as 80, 30080:80 or 53/udp. Without a host port, a free one is assigned.'),
     field('Volumes', h('textarea', { name: 'volumes', rows: 2, spellcheck: 'false', autocapitalize: 'none' }),
       'Optional. One per line, such as /data or /data,size=5 (in GB) or shared:/conf:ro. Only a named volume outlives the container.'),
     field('Restart', h('select', { name: 'restart_policy' }, policies.map(([value, label]) => h('option', { value }, label)))),
@@ -84,6 +83,7 @@ function openRunDialog(cluster, features) {
       textField('Command', 'command', {}, 'Optional. Words are quoted as in a shell.'),
       textField('Memory', 'memory', {}, 'Optional. A limit such as 64m.'),
       pairsField('Environment', 'environment', 'Optional. One key=value per line.'),
+      textField('Ports', 'ports', {}, 'Optional. Such as 80, 31080:80 or 53/udp. Without a host port, a free one is assigned.'),
       ...(features.coe === 'mesos' ? [] : servingFields()),
     ],
     async submit({ environment, ports = '', volumes = '', check = '', username = '', password = '', ...values }) {

@@ -70,6 +70,7 @@ pub(crate) fn engine(reported: SystemInfo, address: Option<String>) -> ObservedE
         health: Some(Health::Healthy),
         health_reason: BTreeMap::from(parts),
         nodes: vec![node],
+        lists_workers: false,
     }
 }
 
@@ -90,6 +91,7 @@ pub(crate) fn labelled(labels: &HashMap<String, String>) -> Option<ObservedConta
         address: None,
         serving: None,
         replicas: None,
+        may_restart: false,
     })
 }
 

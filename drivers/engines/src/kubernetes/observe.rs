@@ -68,6 +68,7 @@ pub(super) fn engine(version: &Value, readiness: &str, nodes: &[NodeStatus]) -> 
         health: Some(if healthy { Health::Healthy } else { Health::Unhealthy }),
         health_reason,
         nodes: machines,
+        lists_workers: false,
     }
 }
 

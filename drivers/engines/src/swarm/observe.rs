@@ -277,6 +277,7 @@ pub(super) fn engine(reported: SystemInfo, nodes: Vec<Node>) -> ObservedEngine {
         health: Some(if healthy { Health::Healthy } else { Health::Unhealthy }),
         health_reason,
         nodes,
+        lists_workers: false,
     }
 }
 

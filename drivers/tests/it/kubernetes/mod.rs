@@ -9,7 +9,7 @@ mod faults;
 mod mock_contract;
 mod nodes;
 mod pod_security;
-mod server;
+pub(crate) mod server;
 
 use std::sync::Arc;
 

@@ -125,7 +125,7 @@ impl Http {
 }
 
 /// Returns an unused seed.
-pub(super) fn fresh() -> u128 {
+pub(crate) fn fresh() -> u128 {
     let text = std::fs::read_to_string("/proc/sys/kernel/random/uuid").unwrap();
     text.trim().parse::<Uuid>().unwrap().as_u128() & !0xffff
 }
@@ -138,7 +138,7 @@ pub(super) fn skipped(why: &str) {
 }
 
 /// Polls until `check` returns a value.
-pub(super) async fn eventually<T>(what: &str, check: impl AsyncFn() -> Option<T>) -> T {
+pub(crate) async fn eventually<T>(what: &str, check: impl AsyncFn() -> Option<T>) -> T {
     let polls = async {
         loop {
             if let Some(value) = check().await {

@@ -28,7 +28,8 @@ impl Program {
             _ if image.contains("invalid") => Self::NotPulled,
             [program, ..] if program.starts_with("/no/such") => Self::NotFound,
             [.., script] => {
-                script.strip_prefix("exit ").and_then(|code| code.parse().ok()).map_or(Self::Runs, Self::Ends)
+                let code = script.rsplit_once("exit ").and_then(|(_, code)| code.parse().ok());
+                code.map_or(Self::Runs, Self::Ends)
             }
             [] => Self::Runs,
         }

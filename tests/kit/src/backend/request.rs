@@ -50,12 +50,19 @@ const SWARM: &[(&str, &str, &str)] = &[
 const MARATHON: &[(&str, &str, &str)] = &[
     ("mesos.state", "GET", "/state"),
     ("mesos.state", "GET", "/master/state"),
+    ("mesos.tasks", "POST", "/api/v1"),
     ("marathon.info", "GET", "/v2/info"),
     ("deployment.list", "GET", "/v2/deployments"),
+    ("deployment.cancel", "DELETE", "/v2/deployments/*"),
+    ("marathon.restart", "DELETE", "/v2/leader"),
+    ("queue.list", "GET", "/v2/queue"),
+    ("group.show", "GET", "/v2/groups**"),
+    ("group.remove", "DELETE", "/v2/groups**"),
     ("app.list", "GET", "/v2/apps"),
     ("app.create", "POST", "/v2/apps"),
     ("app.show", "GET", "/v2/apps**"),
-    ("app.change", "PUT", "/v2/apps**"),
+    ("app.change", "PATCH", "/v2/apps**"),
+    ("app.put", "PUT", "/v2/apps**"),
     ("app.remove", "DELETE", "/v2/apps**"),
 ];
 
@@ -120,7 +127,7 @@ impl BackendRequest {
             Routed {
                 verb,
                 key,
-                changes: !head.method.is_safe() && verb != "unknown",
+                changes: !head.method.is_safe() && !["unknown", "mesos.tasks"].contains(&verb),
                 query: query.to_owned(),
                 authorization,
                 body,
@@ -234,7 +241,7 @@ mod tests {
             ("GET /images/a/b:1/json", ("image.show", false, "a/b:1")),
             ("POST /containers/abc/dance", ("unknown", false, "")),
             ("DELETE /networks/x", ("network.remove", true, "x")),
-            ("PUT /v2/apps/a/b", ("app.change", true, "/a/b")),
+            ("PATCH /v2/apps/a/b", ("app.change", true, "/a/b")),
         ] {
             assert_eq!(BackendRequest::new(line, &Value::Null).summary(), summary);
         }

@@ -403,7 +403,12 @@ fn response(answer: Answer, ask: &BackendRequest) -> Response<Body> {
     if ask.verb() == "container.logs" && answer.status == 200 {
         return listener::whole("application/vnd.docker.raw-stream", framed(b"scripted\n"));
     }
-    listener::response(answer)
+    let location = answer.body.as_str().filter(|_| answer.status == 307).and_then(|url| url.parse().ok());
+    let mut response = listener::response(answer);
+    if let Some(location) = location {
+        response.headers_mut().insert(hyper::header::LOCATION, location);
+    }
+    response
 }
 
 /// Frames a chunk of stdout as in Docker's multiplexed streams.

@@ -5,26 +5,32 @@
 //!
 //! * A change starts a deployment, which locks the app until it ends.
 //! * A concurrent change gets a 409 that names the deployments, unless it sets `force`, which cancels them.
-//! * A deleted app disappears immediately; its tasks end with the deployment.
+//!   A deletion does so by default.
+//! * At the limit of deployments, every change gets 403.
+//! * A deleted app disappears immediately; its tasks end with the deployment. Its groups stay.
 //! * Changing anything but the instance count replaces the tasks.
 //! * A deployment whose tasks never start does not end. The last task failure is kept.
+//! * A task that has ended starts again after its app's backoff, or when Marathon restarts. The real one also
+//!   misses the backoff at times.
 //! * There is no compare-and-swap.
 //!
-//! Nothing is executed: a program's behaviour is derived from its command line.
+//! Nothing is executed: a program's behaviour is derived from its command line. The contract tests in
+//! `drivers/tests/it/mesos` run on this mock and on the real programs.
 //!
-//! Not implemented: groups, pods, queues, events, health checks, volumes, and agents with insufficient
-//! resources.
+//! Not implemented: pods, events, health checks, volumes, constraints other than a host name, and agents that fill up.
 
 mod app;
+mod master;
 mod schema;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value, json};
 
 pub use app::App;
+pub use master::{AgentState, Master};
 
 use super::{
     Outcome,
@@ -40,9 +46,6 @@ struct Deployment {
     version: String,
     /// The time at which the deployment is applied.
     due: u64,
-    fails: bool,
-    /// The deployment cannot reach its goal and never ends.
-    stuck: bool,
 }
 
 /// The state of the scripted Marathon.
@@ -50,9 +53,12 @@ struct Deployment {
 pub struct Marathon {
     /// The required `Authorization` header, if any.
     pub authorization: Option<String>,
-    /// The agents, and whether each is healthy.
-    pub agents: BTreeMap<String, bool>,
+    /// The Mesos master.
+    pub master: Master,
+    /// The value of `--max_running_deployments`.
+    pub max_deployments: usize,
     apps: BTreeMap<String, App>,
+    groups: BTreeSet<String>,
     deployments: Vec<Deployment>,
     /// Ids that ever had an app, and how often.
     ever: BTreeMap<String, usize>,
@@ -63,11 +69,12 @@ pub struct Marathon {
 }
 
 impl Default for Marathon {
-    /// Starts with two machines.
     fn default() -> Self {
         Self {
             authorization: None,
-            agents: [("agent-1".to_owned(), true), ("agent-2".to_owned(), true)].into(),
+            master: Master::default(),
+            max_deployments: 100,
+            groups: BTreeSet::new(),
             apps: BTreeMap::new(),
             deployments: Vec::new(),
             ever: BTreeMap::new(),
@@ -83,26 +90,37 @@ impl Marathon {
     pub fn pass(&mut self, pace: Pace) {
         self.pace = pace;
         for app in self.apps.values_mut() {
-            app.pass(pace.now);
+            app.pass(pace.now, &self.master);
         }
-        let agents: Vec<String> =
-            self.agents.iter().filter(|(_, well)| **well).map(|(name, _)| name.clone()).collect();
-        for deployment in &mut self.deployments {
-            if deployment.due > pace.now {
-                continue;
-            }
-            let app = self.apps.get_mut(&deployment.app);
-            // Real Marathon retries forever; one recorded failure is enough for the tests.
-            let reached = app.is_none_or(|app| {
-                !deployment.stuck && app.settle(pace.now, &agents, deployment.fails, &mut self.next)
-            });
-            deployment.stuck = !reached;
+        // One such timer ends the actor that asks Mesos for offers.
+        let has_offers = !self.apps.values().any(App::overflows_timer);
+        let agents = if has_offers { self.master.agents_in(AgentState::Active) } else { Vec::new() };
+        let pending: BTreeSet<&String> =
+            self.deployments.iter().filter(|one| one.due > pace.now).map(|one| &one.app).collect();
+        for (_, app) in self.apps.iter_mut().filter(|(id, _)| !pending.contains(id)) {
+            app.settle(pace.now, &agents, &mut self.next);
         }
-        self.deployments.retain(|deployment| deployment.due > pace.now || deployment.stuck);
+        let is_stuck = |one: &Deployment| self.apps.get(&one.app).is_some_and(|app| !app.is_complete());
+        self.deployments.retain(|one| one.due > pace.now || is_stuck(one));
+    }
+
+    /// A leader that abdicates exits, and its successor knows no backoff.
+    fn restart(&mut self) -> (Answer, Effect) {
+        for app in self.apps.values_mut() {
+            app.delayed = None;
+        }
+        nothing(200, "Leadership will be abdicated shortly")
     }
 
     /// Carries out a request.
     pub(super) fn execute(&mut self, request: &Routed) -> (Answer, Effect) {
+        if request.verb == "mesos.state" {
+            return self.master.state(request);
+        }
+        if request.verb == "mesos.tasks" {
+            let completed: Value = self.apps.values().flat_map(|app| app.completed.clone()).collect();
+            return looked(json!({"get_tasks": {"completed_tasks": completed}}));
+        }
         if self.authorization.as_ref().is_some_and(|wanted| *wanted != request.authorization) {
             return nothing(401, "Invalid username or password.");
         }
@@ -113,7 +131,6 @@ impl Marathon {
         let embed = embedded.map(|(_, part)| decoded(part)).collect::<Vec<_>>();
         let force = is("force", "true");
         match request.verb {
-            "mesos.state" => looked(self.state()),
             "app.list" => {
                 let has = |app: &App, label: &str| {
                     label
@@ -130,8 +147,19 @@ impl Marathon {
                 .get(id)
                 .map_or_else(|| missing(id), |app| looked(json!({"app": self.shown(app, &embed)}))),
             "app.create" => self.create(&request.body, force),
-            "app.change" => self.change(id, &request.body, (is("partialUpdate", "false"), force)),
-            "app.remove" => self.remove(id, force),
+            "app.change" if !self.apps.contains_key(id) => missing(id),
+            "app.change" => self.change(id, &request.body, (false, force)),
+            "app.put" => self.change(id, &request.body, (is("partialUpdate", "false"), force)),
+            "app.remove" => self.remove(id, !is("force", "false")),
+            "marathon.restart" => self.restart(),
+            "queue.list" => looked(self.queue()),
+            "group.show" | "group.remove" if !self.groups.contains(id) => {
+                nothing(404, &format!("Group '{id}' does not exist"))
+            }
+            "group.show" => looked(self.group(id)),
+            "group.remove" => self.remove_group(id),
+            "deployment.cancel" if force => self.cancel(id),
+            "deployment.cancel" => nothing(501, "the mock has no rollbacks"),
             "deployment.list" => looked(self.deployments.iter().map(Deployment::shown).collect()),
             _ => looked(json!({
                 "name": "marathon",
@@ -178,8 +206,13 @@ impl Marathon {
         self.deployments.iter().filter(|one| one.app == id).map(|one| one.id.as_str()).collect()
     }
 
-    /// Fails with the conflict body if the app is locked. With `force`, cancels its deployments instead.
-    fn free(&mut self, id: &str, force: bool) -> Result<(), Value> {
+    /// Fails if no deployment can start for the app. With `force`, cancels those that lock it.
+    fn free(&mut self, id: &str, force: bool) -> Result<(), (u16, Value)> {
+        if self.deployments.len() >= self.max_deployments {
+            let message =
+                "You can increase max deployment number by using --max_running_deployments parameter";
+            return Err((403, json!({ "message": message })));
+        }
         let locks: Vec<Value> = self.locks(id).into_iter().map(|id| json!({ "id": id })).collect();
         if locks.is_empty() {
             return Ok(());
@@ -187,7 +220,7 @@ impl Marathon {
         if !force {
             let message = "App is locked by one or more deployments. Override with the option \
                            '?force=true'. View details at '/v2/deployments/<DEPLOYMENT_ID>'.";
-            return Err(json!({"message": message, "deployments": locks}));
+            return Err((409, json!({"message": message, "deployments": locks})));
         }
         self.forced += locks.len();
         self.deployments.retain(|one| one.app != id);
@@ -211,9 +244,10 @@ impl Marathon {
             app: app.to_owned(),
             version: version.to_owned(),
             due,
-            fails,
-            stuck: false,
         });
+        if let Some(app) = self.apps.get_mut(app) {
+            app.breaks = fails;
+        }
         json!({"version": version, "deploymentId": id})
     }
 
@@ -226,15 +260,16 @@ impl Marathon {
         if self.apps.contains_key(&id) {
             return nothing(409, &format!("An app with id [{id}] already exists."));
         }
-        if let Err(locked) = self.free(&id, force) {
-            return unchanged(409, locked);
+        if let Err((status, body)) = self.free(&id, force) {
+            return unchanged(status, body);
         }
         let version = self.tick();
         let app = App::new(definition.clone(), &version);
-        let deployment = self.deploy(&id, &version);
         let mut shown = app.shown(&[], &[]);
-        shown["deployments"] = json!([{"id": deployment["deploymentId"]}]);
         self.apps.insert(id.clone(), app);
+        let deployment = self.deploy(&id, &version);
+        shown["deployments"] = json!([{"id": deployment["deploymentId"]}]);
+        self.groups.extend(std::iter::successors(parent(&id), |group| parent(group)).map(str::to_owned));
         *self.ever.entry(id.clone()).or_default() += 1;
         done(201, shown, Outcome::Made, id)
     }
@@ -261,8 +296,8 @@ impl Marathon {
         if !wrong.is_empty() {
             return unchanged(422, schema::refusal(&wrong));
         }
-        if let Err(locked) = self.free(id, force) {
-            return unchanged(409, locked);
+        if let Err((status, body)) = self.free(id, force) {
+            return unchanged(status, body);
         }
         let version = self.tick();
         if let Some(app) = self.apps.get_mut(id) {
@@ -276,8 +311,8 @@ impl Marathon {
         if !self.apps.contains_key(id) {
             return missing(id);
         }
-        if let Err(locked) = self.free(id, force) {
-            return unchanged(409, locked);
+        if let Err((status, body)) = self.free(id, force) {
+            return unchanged(status, body);
         }
         self.apps.remove(id);
         let version = self.tick();
@@ -285,24 +320,46 @@ impl Marathon {
         done(200, deployment, Outcome::Removed, id.to_owned())
     }
 
-    fn state(&self) -> Value {
-        let agent = |(index, (name, active)): (usize, (&String, &bool))| {
-            json!({
-                "id": format!("S{index}"),
-                "hostname": name,
-                "pid": format!("slave(1)@10.1.0.{}:5051", index + 1),
-                "active": active,
-                "resources": {"cpus": 4.0, "mem": 8192.0, "disk": 1000.0, "ports": "[31000-32000]"},
-            })
+    fn cancel(&mut self, id: &str) -> (Answer, Effect) {
+        let Some(cancelled) = self.deployments.extract_if(.., |one| one.id == id).next() else {
+            return nothing(404, &format!("DeploymentPlan {id} does not exist"));
         };
-        let agents: Vec<Value> = self.agents.iter().enumerate().map(agent).collect();
+        self.forced += 1;
+        done(202, Value::Null, Outcome::Changed, cancelled.app)
+    }
+
+    fn queue(&self) -> Value {
+        let entry = |(id, app): (&String, &App)| {
+            let rejections =
+                master::shortage(&app.definition).map(|reason| json!({"reason": reason, "declined": 1}));
+            let offers = json!({"rejectSummaryLastOffers": Vec::from_iter(rejections), "lastUnusedOfferAt": app.version});
+            json!({"app": {"id": id}, "processedOffersSummary": offers})
+        };
+        json!({"queue": self.apps.iter().filter(|(_, app)| !app.is_complete()).map(entry).collect::<Value>()})
+    }
+
+    fn group(&self, id: &str) -> Value {
+        let is_child = |child: &&String| parent(child) == Some(id);
         json!({
-            "version": "1.11.0",
-            "pid": "master@10.1.0.100:5050",
-            "leader": "master@10.1.0.100:5050",
-            "slaves": agents,
+            "id": id,
+            "apps": self.apps.keys().filter(is_child).map(|app| json!({ "id": app })).collect::<Value>(),
+            "groups": self.groups.iter().filter(is_child).map(|group| self.group(group)).collect::<Value>(),
         })
     }
+
+    /// Deletes the group with all its apps.
+    fn remove_group(&mut self, id: &str) -> (Answer, Effect) {
+        let prefix = format!("{id}/");
+        self.groups.retain(|group| group != id && !group.starts_with(&prefix));
+        self.apps.retain(|app, _| !app.starts_with(&prefix));
+        let version = self.tick();
+        done(200, json!({ "version": version }), Outcome::Changed, id.to_owned())
+    }
+}
+
+/// Returns the ID of the group that holds an app or a group, unless that is the root.
+fn parent(id: &str) -> Option<&str> {
+    id.rsplit_once('/').map(|(parent, _)| parent).filter(|parent| !parent.is_empty())
 }
 
 impl Deployment {

@@ -1,17 +1,15 @@
-//! Runs the contract suite against a mock Marathon, and tests when deployment locks are overridden. No real
-//! Mesos is used.
+//! Lost responses, deployment locks, lost agents, credentials and TLS, against the mock Marathon.
 
 use std::{sync::Arc, time::Duration};
 
 use certificates::{CertificateAuthority, Request};
 use drivers::Settings;
-use drivers_contract as contract;
-use drivers_contract::{CheckResult, Fixture};
 use drivers_core::{
-    Access, Class, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Identity, Mark,
-    ObservedWorkload, Phase, Progress, Provisioned, Registry, WorkloadName,
+    Access, Class, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Identity, Mark,
+    ObservedWorkload, Phase, Provisioned, Registry, WorkloadName,
 };
 use model::{
+    cluster::Health,
     container::{ContainerSpec, ContainerStatus},
     id::{ContainerId, OperationId},
     workload::{WorkloadKind, WorkloadStatus},
@@ -19,9 +17,11 @@ use model::{
 use serde_json::{Value, json};
 use testkit::{
     Clock, RandomSource,
-    backend::{Backend, Journal, Script, Tls},
+    backend::{Backend, Journal, Script, Tls, marathon::AgentState},
 };
 use uuid::Uuid;
+
+use super::server::{applied, done, withdrawn};
 
 struct Harness {
     backend: Backend,
@@ -59,7 +59,7 @@ impl Harness {
             api_address: Some(marathon.to_owned()),
             network: None,
             master_addresses: vec![master.to_owned()],
-            node_addresses: Vec::new(),
+            node_addresses: vec!["192.0.2.1".to_owned(), "192.0.2.2".to_owned()],
             epoch: None,
         };
         self.registry.connect(&self.desired, &provisioned).unwrap()
@@ -70,13 +70,20 @@ impl Harness {
         self.at(&address, &address)
     }
 
-    fn place(&self) -> Fixture {
-        Fixture {
-            engine: self.engine(),
-            image: "busybox".to_owned(),
-            cluster: self.desired.id,
-            seed: 1 << 40,
-        }
+    /// Configures the mock as the server of the driver `marathon`, and returns the engine of a cluster on it.
+    async fn attach(&mut self, server: drivers_marathon::Server) -> Arc<dyn Engine> {
+        let address = self.backend.marathon();
+        let server = drivers_marathon::Server { masters: vec![address.clone()], address, ..server };
+        let marathon = Some(drivers_marathon::Settings { servers: [("lab".to_owned(), server)].into() });
+        self.registry = drivers::registry(&Settings { marathon, ..Settings::default() }).unwrap();
+        self.desired.driver = drivers_marathon::NAME.to_owned();
+        let provisioner = self.registry.provisioner(&self.desired).unwrap();
+        let provisioned = done(async || provisioner.create(&self.mark(1, 1), &self.desired).await).await;
+        self.registry.connect(&self.desired, &provisioned.unwrap()).unwrap()
+    }
+
+    fn set_agent(&self, name: &str, state: AgentState) {
+        self.backend.meddle(|world| world.marathon.master.agents.insert(name.to_owned(), state));
     }
 
     fn mark(&self, epoch: u64, operation: u128) -> Mark {
@@ -91,55 +98,6 @@ impl Harness {
             (marathon.apps().len(), marathon.ever().values().sum(), marathon.forced(), marathon.at_work())
         })
     }
-}
-
-/// One cluster is made once on a Marathon that is there already, and all of it goes.
-#[tokio::test]
-async fn cluster_is_created_once_on_an_external_marathon() {
-    let backend =
-        Backend::start(Clock::start(), RandomSource::seeded(1), Script::default(), Journal::default())
-            .await
-            .unwrap();
-    backend.meddle(|world| world.marathon.authorization = Some("Basic bWU6Z2VoZWlt".to_owned()));
-    let identity = Identity::Password { user: "me".to_owned(), password: "geheim".to_owned() };
-    let server = drivers_marathon::Server {
-        address: backend.marathon(),
-        masters: vec![backend.marathon()],
-        access: Access { authority: None, identity },
-    };
-    let marathon = Some(drivers_marathon::Settings { servers: [("lab".to_owned(), server)].into() });
-    let registry = drivers::registry(&Settings { marathon, ..Settings::default() }).unwrap();
-    let desired = |number: u128| {
-        let coe = "mesos".to_owned();
-        let driver = drivers_marathon::NAME.to_owned();
-        DesiredCluster { id: Uuid::from_u128(number).into(), coe, driver, ..DesiredCluster::default() }
-    };
-    contract::provisioner(&registry, [&desired(7), &desired(8)], "busybox", 1 << 40).await.unwrap();
-    contract::without_nodes(&registry, &desired(9), 1 << 41).await.unwrap();
-    backend.look(|world, _| assert_eq!((world.marathon.apps().len(), world.marathon.at_work()), (0, 0)));
-}
-
-async fn holds<F: Future<Output = CheckResult>>(part: impl FnOnce(Fixture) -> F) {
-    let rig = Harness::new().await;
-    part(rig.place()).await.unwrap();
-    assert_eq!(rig.there().0, 0, "something is left");
-}
-
-#[tokio::test]
-async fn an_engine_describes_itself() {
-    holds(|place| async move { contract::observation(&place).await }).await;
-}
-
-containers!(holds);
-
-#[tokio::test]
-async fn workloads_are_applied_and_deleted() {
-    holds(|place| async move { contract::workloads(&place).await }).await;
-}
-
-#[tokio::test]
-async fn every_node_reports_health() {
-    holds(|place| async move { contract::machines(&place).await.map(drop) }).await;
 }
 
 /// Pause, logs and exec are rejected with an explanation.
@@ -200,9 +158,9 @@ async fn deployment_lock_is_awaited_by_its_operation_and_forced_by_the_next() {
     let desired = container();
     engine.create(&rig.mark(3, 1), &desired).await.unwrap();
     // No machine takes it.
-    rig.backend.meddle(|world| world.marathon.agents.values_mut().for_each(|well| *well = false));
+    ["agent-1", "agent-2"].iter().for_each(|name| rig.set_agent(name, AgentState::Disconnected));
     let stuck = engine.start(&rig.mark(3, 2), desired.id).await.unwrap_err();
-    assert!(stuck.class() == Class::Busy && stuck.to_string().contains("deployment-"), "{stuck}");
+    assert!(stuck.class() == Class::Busy && stuck.to_string().contains("not scheduled"), "{stuck}");
     let seen = engine.container(desired.id).await.unwrap().unwrap();
     assert!(seen.status == ContainerStatus::Stopped && seen.reason.is_some(), "{seen:?}");
     assert_eq!((rig.there().2, rig.there().3), (0, 1), "nobody breaks one's own off");
@@ -264,15 +222,114 @@ async fn put(rig: &Harness, id: &str, body: &Value) {
 #[tokio::test]
 async fn lost_agent_and_unreachable_master_are_reported() {
     let rig = Harness::new().await;
-    rig.backend.meddle(|world| world.marathon.agents.insert("agent-2".to_owned(), false));
+    rig.set_agent("agent-2", AgentState::Disconnected);
     let seen = rig.engine().look().await.unwrap();
     let nodes: Vec<_> = seen.nodes.iter().map(|node| (node.name.as_str(), node.ready)).collect();
-    assert_eq!(
-        (nodes, seen.health),
-        (vec![("agent-1", true), ("agent-2", false)], Some(model::cluster::Health::Unhealthy))
-    );
+    assert_eq!((nodes, seen.health), (vec![("agent-1", true), ("agent-2", false)], Some(Health::Unhealthy)));
     let error = rig.at(&rig.backend.marathon(), "127.0.0.1:1").look().await.unwrap_err();
     assert_eq!(error.class(), Class::Broken);
+}
+
+#[tokio::test]
+async fn an_agent_that_mesos_no_longer_lists_makes_the_cluster_unhealthy() {
+    let mut rig = Harness::new().await;
+    assert!(!rig.engine().look().await.unwrap().lists_workers, "the agents of earlier releases have no name");
+    rig.backend
+        .meddle(|world| world.marathon.master.node_names.insert("agent-1".to_owned(), "minion-0".to_owned()));
+    rig.set_agent("agent-2", AgentState::Unreachable);
+    let seen = rig.engine().look().await.unwrap();
+    assert_eq!(
+        (seen.health, seen.lists_workers, &*seen.nodes[0].name),
+        (Some(Health::Unhealthy), true, "minion-0")
+    );
+    assert!(seen.health_reason["agents"].starts_with("only 1 of 2"), "{seen:?}");
+
+    // The agent of a deleted server stays unreachable, which matters only on the operator's Marathon.
+    rig.set_agent("agent-3", AgentState::Active);
+    assert_eq!(rig.engine().look().await.unwrap().health, Some(Health::Healthy));
+    let seen = rig.attach(Default::default()).await.look().await.unwrap();
+    assert_eq!((seen.health, seen.lists_workers), (Some(Health::Unhealthy), false));
+    assert!(seen.health_reason["agents"].starts_with("1 unreachable"), "{seen:?}");
+}
+
+#[tokio::test]
+async fn a_container_on_an_unreachable_agent_runs_elsewhere_only_on_request() {
+    let rig = Harness::new().await;
+    let engine = rig.engine();
+    let id = engine.create(&rig.mark(1, 1), &container()).await.unwrap().id;
+    engine.start(&rig.mark(1, 2), id).await.unwrap();
+    rig.set_agent("agent-1", AgentState::Unreachable);
+    engine.keep_stopped(&rig.mark(1, 2), id).await.unwrap();
+    assert_eq!(engine.container(id).await.unwrap().unwrap().status, ContainerStatus::Unknown);
+    assert_eq!(engine.start(&rig.mark(1, 3), id).await.unwrap_err().class(), Class::State);
+    let restarted = engine.reboot(&rig.mark(1, 4), id).await.unwrap();
+    assert_eq!((restarted.status, restarted.address.as_deref()), (ContainerStatus::Running, Some("agent-2")));
+}
+
+#[tokio::test]
+async fn a_start_corrects_the_backoff_of_an_earlier_release() {
+    let rig = Harness::new().await;
+    let engine = rig.engine();
+    let created = engine.create(&rig.mark(1, 1), &container()).await.unwrap();
+    put(&rig, &created.external_id, &json!({"backoffSeconds": 365 * 24 * 3600})).await;
+    engine.start(&rig.mark(1, 2), created.id).await.unwrap();
+    let app = rig.backend.look(|world, _| world.marathon.apps()[&created.external_id].clone());
+    assert!(app.definition["backoffSeconds"].as_u64() < Some(248 * 24 * 3600));
+}
+
+#[tokio::test]
+async fn at_the_limit_of_deployments_a_creation_waits_and_a_stuck_container_is_removed() {
+    let rig = Harness::new().await;
+    let engine = rig.engine();
+    let id = engine.create(&rig.mark(1, 1), &container()).await.unwrap().id;
+    let app = format!("/jeroboam/{}/container/{id}", rig.desired.id);
+    put(&rig, &app, &json!({"instances": 1, "cpus": 1000})).await;
+    rig.backend.meddle(|world| world.marathon.max_deployments = 1);
+    let other = DesiredContainer { id: Uuid::from_u128(9).into(), ..container() };
+    let error = engine.create(&rig.mark(1, 2), &other).await.unwrap_err();
+    assert!(error.class() == Class::Busy && error.to_string().contains("deployments"), "{error}");
+    engine.remove(&rig.mark(1, 3), id).await.unwrap();
+    engine.create(&rig.mark(1, 2), &other).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_clusters_deletion_keeps_its_group_for_a_foreign_app() {
+    let mut rig = Harness::new().await;
+    rig.attach(Default::default()).await;
+    let foreign =
+        json!({"id": format!("/jeroboam/{}/other/app", rig.desired.id), "cmd": "true", "instances": 0});
+    assert_eq!(rig.backend.happen("POST /v2/apps", &foreign), 201);
+    let provisioner = rig.registry.provisioner(&rig.desired).unwrap();
+    done(async || provisioner.delete(&rig.mark(2, 2), &rig.desired).await).await.unwrap();
+    assert_eq!(rig.there().0, 1);
+}
+
+#[tokio::test]
+async fn only_the_operators_master_may_redirect_to_its_leader() {
+    let mut rig = Harness::new().await;
+    let leader = Harness::new().await;
+    let address = leader.backend.marathon().replace("http://", "");
+    rig.backend.meddle(|world| world.marathon.master.leader = Some(address));
+    assert_eq!(rig.engine().look().await.unwrap_err().class(), Class::Broken);
+    assert!(leader.backend.look(|_, journal| journal.calls().is_empty()));
+    assert_eq!(rig.attach(Default::default()).await.look().await.unwrap().nodes.len(), 2);
+}
+
+#[tokio::test]
+async fn marathon_and_the_masters_each_get_only_their_own_password() {
+    let mut rig = Harness::new().await;
+    rig.backend.meddle(|world| {
+        world.marathon.authorization = Some("Basic YTph".to_owned());
+        world.marathon.master.authorization = Some("Basic Yjpi".to_owned());
+    });
+    let login = |word: &str| Identity::Password { user: word.to_owned(), password: word.to_owned() };
+    let access = Access { authority: None, identity: login("a") };
+    let server = drivers_marathon::Server { access, ..Default::default() };
+    let error = rig.attach(server.clone()).await.look().await.unwrap_err();
+    assert!(error.to_string().contains("master_user"), "{error}");
+    assert_eq!(rig.backend.look(|world, _| world.marathon.master.last_authorization.clone()), "");
+    let server = drivers_marathon::Server { master_identity: login("b"), ..server };
+    rig.attach(server).await.look().await.unwrap();
 }
 
 #[tokio::test]
@@ -372,36 +429,6 @@ fn service() -> DesiredWorkload {
         22,
         json!({"spec": {"selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": "http"}]}}),
     )
-}
-
-async fn applied(
-    engine: &Arc<dyn Engine>,
-    mark: &Mark,
-    desired: &DesiredWorkload,
-) -> Result<ObservedWorkload, Error> {
-    for _ in 0..40 {
-        match engine.apply(mark, desired).await {
-            Ok(Progress::Done(seen)) => return Ok(seen),
-            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => {
-                tokio::time::sleep(wait).await
-            }
-            Err(error) => return Err(error),
-        }
-    }
-    panic!("{} is never finished", desired.name)
-}
-
-async fn withdrawn(engine: &Arc<dyn Engine>, mark: &Mark, desired: &DesiredWorkload) -> Result<(), Error> {
-    for _ in 0..40 {
-        match engine.withdraw(mark, desired.id, &desired.name).await {
-            Ok(Progress::Done(())) => return Ok(()),
-            Ok(Progress::Working { poll_after: wait }) | Err(Error::Busy { retry_after: wait, .. }) => {
-                tokio::time::sleep(wait).await
-            }
-            Err(error) => return Err(error),
-        }
-    }
-    panic!("{} is never gone", desired.name)
 }
 
 /// The tasks of an app, by their ids.
