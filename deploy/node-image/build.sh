@@ -1,10 +1,15 @@
 #!/usr/bin/env bash
-# Builds a Debian 12 node image for amd64 virtual machines and bare metal. PROGRAMS is the directory that download.sh made.
+# Builds a Debian 12 node image for amd64 virtual machines and bare metal. PROGRAMS is the directory that download.sh made,
+# or one with Mesos and Marathon.
 set -euo pipefail
 fail() { echo "build.sh: $*" >&2; exit 1; }
 [ $# = 2 ] || fail "usage: build.sh PROGRAMS OUTPUT.qcow2|OUTPUT.raw"
 [ "$(id -u)" = 0 ] || fail "it needs root, for a loop device"
-[ -x "$1/bin/kubeadm" ] || fail "$1 has no bin/kubeadm; run download.sh first"
+if [ -d "$1/mesos" ]; then
+    [ -z "${NVIDIA_TOOLKIT:-}" ] || fail "NVIDIA_TOOLKIT is only for Kubernetes"
+elif [ ! -x "$1/bin/kubeadm" ]; then
+    fail "$1 has no bin/kubeadm; run download.sh first. For Mesos it needs the directories mesos and marathon"
+fi
 [ -z "${NVIDIA_TOOLKIT:-}" ] || compgen -G "$NVIDIA_TOOLKIT/*.deb" >/dev/null || fail "NVIDIA_TOOLKIT names no directory with .deb files"
 for program in mmdebstrap qemu-img sfdisk mkfs.ext4 systemctl; do
     command -v $program >/dev/null || fail "$program is missing: apt-get install mmdebstrap qemu-utils fdisk e2fsprogs systemd"
@@ -13,7 +18,14 @@ done
 [ -n "${NODE_IMAGE_UNSHARED:-}" ] || NODE_IMAGE_UNSHARED=1 exec unshare --mount "$0" "$@"
 
 programs=$1 output=$2 here=$(dirname "$(realpath "$0")")
-packages=$(grep -hv '^#' "$here"/{,machine-}packages.txt | paste -sd,) components=main format=qcow2
+installer=install.sh lists=("$here"/{,machine-}packages.txt) kernel_options='console=tty0 console=ttyS0,115200'
+if [ -d "$programs/mesos" ]; then
+    installer=mesos.sh lists+=("$here/mesos-packages.txt")
+    [ ! -e "$programs/packages.txt" ] || lists+=("$programs/packages.txt")
+    # No release of Mesos supports cgroups version 2.
+    kernel_options+=' systemd.unified_cgroup_hierarchy=0'
+fi
+packages=$(grep -hv '^#' "${lists[@]}" | paste -sd,) components=main format=qcow2
 [[ $output != *.raw ]] || format=raw
 if [ -n "${NVIDIA_TOOLKIT:-}" ]; then
     packages+=,linux-headers-amd64,nvidia-kernel-dkms,nvidia-smi,libcuda1 components+=,contrib,non-free
@@ -64,7 +76,7 @@ mount "${loop}p3" "$root"
 # Without a mirror, mmdebstrap takes Debian's own with the security updates.
 mmdebstrap --variant=apt --mode=root --architectures=amd64 --components="$components" --include="$packages" \
     bookworm "$root" ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"}
-"$here/install.sh" "$root" "$programs"
+"$here/$installer" "$root" "$programs"
 [ -z "${NVIDIA_TOOLKIT:-}" ] || "$here/nvidia.sh" "$root" "$NVIDIA_TOOLKIT"
 
 echo 'LABEL=root / ext4 defaults 0 1' >"$root/etc/fstab"
@@ -78,12 +90,12 @@ ln -sf ../run/resolvconf/resolv.conf "$root/etc/resolv.conf"
 rm -f "$root"/etc/{hostname,resolvconf/resolv.conf.d/original,ssh/ssh_host_*} "$root/var/lib/dbus/machine-id"
 
 # Without this GRUB would name the loop device as the root file system.
-cat >"$root/etc/default/grub.d/node.cfg" <<'GRUB'
+cat >"$root/etc/default/grub.d/node.cfg" <<GRUB
 GRUB_TIMEOUT=0
 GRUB_TERMINAL=console
 GRUB_DEVICE=LABEL=root
 GRUB_DISABLE_LINUX_UUID=true
-GRUB_CMDLINE_LINUX="console=tty0 console=ttyS0,115200"
+GRUB_CMDLINE_LINUX="$kernel_options"
 GRUB
 for directory in dev proc sys; do mount --bind "/$directory" "$root/$directory"; done
 chroot "$root" grub-install --target=i386-pc --modules=part_gpt "$loop"

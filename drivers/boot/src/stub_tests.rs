@@ -75,6 +75,7 @@ impl Node {
         let script = parts
             .concat()
             .replace("/etc/", &format!("{root}/etc/"))
+            .replace("/sys/fs/", &format!("{root}/sys/fs/"))
             .replace("/var/log/", &format!("{root}/var/log/"));
         let path = self.root.path().join("user-data");
         fs::write(&path, format!("{script}{settings}{files}{SLEEP}up \"$@\"\n")).unwrap();
@@ -105,6 +106,12 @@ impl Node {
             .status()
             .unwrap()
             .success()
+    }
+
+    fn write(&self, path: &str, text: &str) {
+        let path = self.root.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
     }
 
     fn read(&self, path: &str) -> String {
@@ -140,8 +147,20 @@ fn assert_signal(signal: &str, status: &str, reason: &str) {
 #[test]
 fn a_mesos_master_starts_zookeeper_mesos_and_marathon() {
     let node = Node::with(&["mesos-master", "marathon"]);
+    let config = "etc/zookeeper/conf/zoo.cfg";
+    node.write(config, "dataDir=/tmp/zookeeper\nclientPort=2181");
     assert_signal(&node.boot(MESOS.master, "master", ""), "SUCCESS", "master-000002 is up");
-    node.assert_called("systemctl enable -q --now zookeeper");
+    assert_eq!(
+        Vec::from_iter(node.read(config).split_whitespace()),
+        [
+            "clientPort=2181",
+            "dataDir=/var/lib/zookeeper",
+            "admin.enableServer=false",
+            "autopurge.purgeInterval=24"
+        ]
+    );
+    assert!(node.command_of("jeroboam-marathon.service").starts_with("/usr/bin/env LIBPROCESS_IP=10.0.0.5 "));
+    node.assert_called("systemctl restart zookeeper");
     node.assert_called(&format!("curl -sSf --noproxy * http://10.0.0.5:{}/v2/info", node.port()));
     assert!(
         node.command_of("jeroboam-mesos.service")
@@ -163,6 +182,21 @@ fn a_mesos_agent_registers_with_its_master_under_either_name() {
             node.command_of("jeroboam-mesos.service")
                 .starts_with(&format!("{agent} --master=zk://10.0.0.4:2181/mesos "))
         );
+    }
+}
+
+#[test]
+fn with_cgroups_version_2_only_a_mesos_that_supports_them_boots() {
+    let refusal = "minion-000002: Mesos up to 1.11 needs cgroups version 1";
+    for (version, status, reason) in [
+        ("1.9.0", "FAILURE", refusal),
+        ("1.11.0", "FAILURE", refusal),
+        ("1.12.0", "SUCCESS", "minion-000002"),
+    ] {
+        let node = Node::with(&["docker"]);
+        node.stub("mesos-agent", &format!("echo mesos {version}"));
+        node.write("sys/fs/cgroup/cgroup.controllers", "cpu");
+        assert_signal(&node.boot(MESOS.minion, "minion", ""), status, reason);
     }
 }
 

@@ -20,6 +20,8 @@ IMAGES = {
     "kubernetes-classic": None,
     "swarm": None,
 } | {f"kubernetes-{version}": version for version in HAND_BUILT}
+if (HOME / "hand-built/mesos").is_dir():
+    IMAGES["mesos"] = None
 WITH_KEEPALIVED = {"kubernetes", "kubernetes-next", *(f"kubernetes-{version}" for version in HAND_BUILT)}
 # Servers are not limited to their flavor. One without a disk boots only from a volume.
 FLAVORS = {"node": 10, "node-diskless": 0}

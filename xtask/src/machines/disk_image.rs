@@ -50,7 +50,7 @@ pub(super) fn build_preloaded() -> Result<()> {
     let sources = recipe.chain([cache("machines/images/kubernetes.recipe"), file!().to_owned()]);
     let directory = cache("machines/images/kubernetes-disk");
     let recipe = cmd!("sha256sum").input(cmd!("cat").args(sources).read()?).read()?;
-    let recipe = recipe + &hand_built::fingerprint()?;
+    let recipe = recipe + &hand_built::fingerprint(&["kubernetes", "runtime"])?;
     let release = hand_built::releases()?.pop().unwrap_or(Release::Packaged(CURRENT));
     let fill = || {
         let raw = format!("{directory}/disk.raw");

@@ -51,7 +51,10 @@ pub(super) fn choose() -> Result<()> {
 
 fn check(directory: &str) -> Result<()> {
     let versions = versions(directory)?;
-    ensure!(!versions.is_empty(), "it has no directory kubernetes/vX.Y.Z");
+    if versions.is_empty() && files::exists(&format!("{directory}/mesos")) {
+        return Ok(());
+    }
+    ensure!(!versions.is_empty(), "it has no directory kubernetes/vX.Y.Z, and none named mesos");
     let mut paths = RUNTIME.map(|name| format!("runtime/{name}")).to_vec();
     for version in versions {
         paths.extend(OF_A_RELEASE.map(|name| format!("kubernetes/v{version}/{name}")));
@@ -85,15 +88,15 @@ pub(super) fn releases() -> Result<Vec<Release>> {
     Ok(versions(&directory())?.into_iter().map(Release::HandBuilt).collect())
 }
 
-/// A text that changes when one of the nodes' programs does.
-pub(super) fn fingerprint() -> Result<String> {
-    let directory = directory();
-    if !files::exists(&directory) {
+/// A text that changes when a file in one of these subdirectories does.
+pub(super) fn fingerprint(subdirectories: &[&str]) -> Result<String> {
+    let mut paths = Vec::from_iter(subdirectories.iter().map(|name| format!("{}/{name}", directory())));
+    paths.retain(|path| files::exists(path));
+    if paths.is_empty() {
         return Ok(String::new());
     }
     let format = r"%p %s %T@\n";
-    let listing =
-        cmd!("find -L {directory}/kubernetes {directory}/runtime -type f -printf {format}").read()?;
+    let listing = cmd!("find -L").args(paths).args(["-type", "f", "-printf", format]).read()?;
     cmd!("sha256sum").input(listing).read()
 }
 
@@ -104,7 +107,10 @@ mod tests {
     #[test]
     fn versions_are_in_numeric_order_and_a_missing_program_is_named() {
         let (_directory, path) = files::temporary().unwrap();
-        assert_eq!(check(&path).unwrap_err().to_string(), "it has no directory kubernetes/vX.Y.Z");
+        assert_eq!(
+            check(&path).unwrap_err().to_string(),
+            "it has no directory kubernetes/vX.Y.Z, and none named mesos"
+        );
         files::create_directories(&path, &["kubernetes/v1.35.10", "kubernetes/v1.35.9"]).unwrap();
         assert_eq!(versions(&path).unwrap(), ["1.35.9", "1.35.10"]);
         assert_eq!(check(&path).unwrap_err().to_string(), "it has no runtime/containerd");

@@ -40,7 +40,8 @@ pub(super) fn build_all() -> Result<()> {
     for (name, base) in IMAGES {
         build_once(name, base, &recipe, |root| build(name, root))?;
     }
-    build_hand_built(&(recipe + &hand_built::fingerprint()?))
+    build_mesos(&recipe)?;
+    build_hand_built(&(recipe + &hand_built::fingerprint(&["kubernetes", "runtime"])?))
 }
 
 fn build_once(name: &str, base: &str, recipe: &str, fill: impl FnOnce(&str) -> Result<()>) -> Result<()> {
@@ -97,6 +98,26 @@ fn build_hand_built(recipe: &str) -> Result<()> {
         })?;
     }
     Ok(())
+}
+
+/// The operator's recipe for Mesos, if it is among the hand-built programs.
+fn build_mesos(recipe: &str) -> Result<()> {
+    let programs = format!("{}/mesos", hand_built::directory());
+    if !files::exists(&programs) {
+        return Ok(());
+    }
+    let installer = "deploy/node-image/mesos.sh";
+    let mut lists =
+        vec!["deploy/node-image/mesos-packages.txt".to_owned(), format!("{programs}/packages.txt")];
+    lists.retain(|path| files::exists(path));
+    let script = cmd!("sha256sum {installer}").args(&lists).read()?;
+    let recipe = format!("{recipe}{script}{}", hand_built::fingerprint(&["mesos"])?);
+    build_once("mesos", "debian", &recipe, |root| {
+        let packages = cmd!("grep -hv ^#").args(&lists).read()?;
+        install_package(root, &packages.replace('\n', " "))?;
+        cmd!("{installer} {root} {programs}").quietly()?;
+        load_busybox(root)
+    })
 }
 
 /// The recipe's Debian, changed to boot as a container.
@@ -228,6 +249,11 @@ fn host_programs(root: &str) -> Result<()> {
 
 fn swarm(root: &str) -> Result<()> {
     install_package(root, "docker.io")?;
+    load_busybox(root)
+}
+
+/// Gives Docker an image at each start.
+fn load_busybox(root: &str) -> Result<()> {
     preload::pack(root, "busybox:1", &Release::Packaged(CURRENT))?;
     let load = "[Service]\nExecStartPost=/usr/bin/docker -H unix:///var/run/docker.sock load -q -i \
                 /images/busybox:1.tar\n";

@@ -153,6 +153,7 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
         "python",
         "tests/machines/run.py",
     ])?;
+    on_test_cloud(&["in", "python", "tests/machines/mesos.py"])?;
     // A campaign leaves images and templates under names that the next one would use.
     drop(cloud);
     let cloud = test_cloud_up(&[])?;
