@@ -2,6 +2,7 @@
 # The master of the coe mesos: ZooKeeper out of its package, Mesos, and Marathon.
 
 # Debian 12's package stores in /tmp, so a reboot would lose all apps. Upstream's admin server would take Marathon's port.
+# An image that has the file elsewhere keeps its own settings.
 configure_zookeeper() {
     local config setting
     for config in /etc/zookeeper/conf/zoo.cfg /etc/zookeeper/zoo.cfg; do
@@ -14,7 +15,6 @@ configure_zookeeper() {
         echo 1 >"${config%/*}/myid"
         return
     done
-    fail "the image lacks the file /etc/zookeeper/conf/zoo.cfg"
 }
 
 # systemd does not notice the end of a process that an init script has started.
