@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use drivers_core::{
-    DesiredCluster, Error, ObservedEngine, ObservedNode, Provisioned, engine_id, limit, provision::Condition,
+    DesiredCluster, Error, NodeCoverage, ObservedEngine, ObservedNode, Provisioned, engine_id, limit,
+    provision::Condition,
 };
 use model::{
     cluster::{Cluster, Health, Observed},
@@ -104,7 +105,7 @@ pub(crate) async fn nodes(shared: &Shared, desired: &DesiredCluster) -> Result<O
         let Some(kept) = provisioner.list_nodes(desired).await? else { return Ok(None) };
         let Some(provisioned) = provisioner.look(desired).await? else { return Ok(None) };
         let engine = shared.connect(desired, &provisioned).await?;
-        let nodes = merge_readiness(kept, &engine.look().await?, engine.drains());
+        let nodes = merge_readiness(kept, &engine.look().await?);
         Ok(Some(nodes.iter().map(|node| record(desired.id, node)).collect()))
     };
     timeout(TIME_LIMIT, call).await.map_err(|_| timed_out(TIME_LIMIT))?
@@ -142,13 +143,7 @@ async fn observe_endpoint(
     // The provisioner has just found the cluster on this member's engine.
     let own_engine = shared.registry.engine_id(&desired.driver).await?;
     let backend_id = engine_id::join(&provisioned.backend_id, own_engine.as_deref());
-    let mut records = to_records(
-        desired.id,
-        &Provisioned { backend_id, ..provisioned.clone() },
-        seen,
-        engine.drains(),
-        kept,
-    );
+    let mut records = to_records(desired.id, &Provisioned { backend_id, ..provisioned.clone() }, seen, kept);
     let condition = shared.registry.provisioner(desired)?.condition(None, desired).await?;
     add_condition(&mut records.observed, condition.as_ref());
     Ok(records)
@@ -195,18 +190,17 @@ fn with_remedy(shared: &Shared, desired: &DesiredCluster, provisioned: &Provisio
 /// Merges readiness: a provisioner's node that the engine also knows, by name or address, must be ready in
 /// both.
 ///
-/// If the engine `lists_all` nodes in service, one that it lacks is not ready: it has not joined, or its
-/// server is gone and the cloud controller has deleted its Node. If the two have no node in common, they name
-/// them differently, and a missing name means nothing. An engine that
-/// [lists its workers](ObservedEngine::lists_workers) leaves no such doubt.
-pub(crate) fn merge_readiness(
-    kept: Vec<ObservedNode>,
-    engine: &ObservedEngine,
-    lists_all: bool,
-) -> Vec<ObservedNode> {
+/// A node that the engine lacks despite its [coverage](NodeCoverage) is not ready: it has not joined, or its
+/// server is gone and the cloud controller has deleted its Node.
+pub(crate) fn merge_readiness(kept: Vec<ObservedNode>, engine: &ObservedEngine) -> Vec<ObservedNode> {
     let find = |node: &ObservedNode| engine.nodes.iter().find(|other| same(other, node));
-    let knows_all = lists_all && kept.iter().any(|node| find(node).is_some());
-    let must_know = |node: &ObservedNode| knows_all || (engine.lists_workers && !node.master);
+    let shares_names = kept.iter().any(|node| find(node).is_some());
+    let must_know = |node: &ObservedNode| match engine.coverage {
+        NodeCoverage::Unknown => false,
+        NodeCoverage::Workers => !node.master,
+        // Without a node in common, the two name them differently, and a missing name means nothing.
+        NodeCoverage::All => shares_names,
+    };
     let known = |node: &ObservedNode| find(node).map_or(!must_know(node), |other| other.ready);
     kept.into_iter().map(|node| ObservedNode { ready: node.ready && known(&node), ..node }).collect()
 }
@@ -231,17 +225,15 @@ pub(crate) fn from_record(node: &Node) -> Option<ObservedNode> {
 }
 
 /// Builds the records from an observation. `kept` holds the provisioner's nodes, if it manages node groups.
-/// For `lists_all`, see [`merge_readiness`].
 pub(crate) fn to_records(
     cluster: ClusterId,
     provisioned: &Provisioned,
     mut seen: ObservedEngine,
-    lists_all: bool,
     kept: Option<Vec<ObservedNode>>,
 ) -> ObservedCluster {
     let machines = match kept {
         Some(kept) => {
-            let machines = merge_readiness(kept, &seen, lists_all);
+            let machines = merge_readiness(kept, &seen);
             drop_deleted_nodes(&mut seen, &machines);
             add_readiness(&mut seen, &machines);
             machines
@@ -268,7 +260,7 @@ pub(crate) fn to_records(
 /// nodes.
 fn drop_deleted_nodes(seen: &mut ObservedEngine, machines: &[ObservedNode]) {
     let is_known = |machine: &ObservedNode| seen.nodes.iter().any(|node| same(machine, node));
-    let knows_all = seen.lists_workers || machines.iter().all(is_known);
+    let knows_all = seen.coverage == NodeCoverage::Workers || machines.iter().all(is_known);
     let gone = |node: &&ObservedNode| !node.ready && !machines.iter().any(|machine| same(machine, node));
     let gone: Vec<String> =
         seen.nodes.iter().filter(gone).map(|node| format!("{}.Ready", node.name)).collect();
@@ -375,15 +367,15 @@ mod tests {
             ready: true,
             ..ObservedNode::default()
         };
-        let readiness = |known: &[&str], lists_workers: bool| {
+        let readiness = |known: &[&str], coverage| {
             let nodes = known.iter().copied().map(node).collect();
-            let engine = ObservedEngine { nodes, lists_workers, ..ObservedEngine::default() };
-            let merged = merge_readiness(["master", "a", "b"].map(node).into(), &engine, false);
+            let engine = ObservedEngine { nodes, coverage, ..ObservedEngine::default() };
+            let merged = merge_readiness(["master", "a", "b"].map(node).into(), &engine);
             Vec::from_iter(merged.iter().map(|node| node.ready))
         };
-        assert_eq!(readiness(&["a"], true), [true, true, false]);
-        assert_eq!(readiness(&[], true), [true, false, false]);
-        assert_eq!(readiness(&["a"], false), [true, true, true]);
+        assert_eq!(readiness(&["a"], NodeCoverage::Workers), [true, true, false]);
+        assert_eq!(readiness(&[], NodeCoverage::Workers), [true, false, false]);
+        assert_eq!(readiness(&["a"], NodeCoverage::Unknown), [true, true, true]);
     }
 
     #[test]
@@ -406,6 +398,7 @@ mod tests {
                     .chain(["api", "addon.flannel"].map(|part| (part.to_owned(), "ok".to_owned())))
                     .collect(),
                 nodes: engine.iter().map(|(name, ready)| node(name, *ready)).collect(),
+                coverage: NodeCoverage::All,
                 ..ObservedEngine::default()
             };
             let provisioned = Provisioned {
@@ -420,7 +413,7 @@ mod tests {
             };
             let kept = kept.iter().map(|name| node(name, true)).collect();
             let observed =
-                to_records(ClusterId::new(Uuid::from_u128(1)), &provisioned, seen, true, Some(kept)).observed;
+                to_records(ClusterId::new(Uuid::from_u128(1)), &provisioned, seen, Some(kept)).observed;
             (observed.health == Some(Health::Healthy.into()), observed.health_reason.len())
         };
         assert_eq!(health(&[("a", true), ("b", false)], &["a"]), (true, 3), "b was removed");

@@ -181,8 +181,7 @@ fn cluster_diff(
         (Ok(engine), Some(provisioned)) => {
             let nodes = node::query::of_cluster(&**view, cluster.id)?;
             let kept = machines(&nodes, seen);
-            let mut records =
-                observe::to_records(cluster.id, &provisioned, engine.clone(), seen.lists_all, kept);
+            let mut records = observe::to_records(cluster.id, &provisioned, engine.clone(), kept);
             if let Some(brake) = brake::plan(&**view, cluster, &nodes)?.brake {
                 records.observed.health_reason.insert(brake::HEALTH_KEY.to_owned(), brake.to_string());
                 records.observed.set_health(Health::Unhealthy);

@@ -35,8 +35,6 @@ pub(crate) struct PollResult {
     pub(super) engine: Result<ObservedEngine, Error>,
     /// `None` if connecting failed, so that the engine was not queried.
     pub(super) connection: Option<Arc<dyn Engine>>,
-    /// Whether the engine knows every node that is in service, as those that drain do.
-    pub(super) lists_all: bool,
     pub(super) containers: Option<Vec<ObservedContainer>>,
     pub(super) workloads: Option<Vec<ObservedWorkload>>,
     /// The provisioner's nodes, if [`ClusterView::needs_node_status`].
@@ -102,7 +100,6 @@ pub(crate) async fn run(
             return Ok(Some(PollResult {
                 engine: Err(error),
                 connection: None,
-                lists_all: false,
                 containers: None,
                 workloads: None,
                 kept: None,
@@ -124,7 +121,6 @@ pub(crate) async fn run(
     };
     Ok(Some(PollResult {
         engine: seen,
-        lists_all: engine.drains(),
         connection: Some(engine),
         containers,
         workloads,
@@ -242,7 +238,7 @@ pub(crate) async fn announce_epoch(shared: &Shared, cluster_view: &ClusterView) 
 /// Returns the backend IDs of the nodes that are not ready; `None` if the poll has no node data.
 pub(crate) fn unready_nodes(seen: &PollResult) -> Option<BTreeSet<String>> {
     let engine = seen.engine.as_ref().ok()?;
-    let kept = observe::merge_readiness(seen.kept.clone()?, engine, seen.lists_all);
+    let kept = observe::merge_readiness(seen.kept.clone()?, engine);
     Some(kept.into_iter().filter(|node| !node.ready).map(|node| node.external_id).collect())
 }
 

@@ -52,7 +52,9 @@ pub use desired::{DesiredCluster, DesiredContainer};
 pub use engine::{About, Bytes, Connector, Engine, Execution, Hint, LogOptions, Watch};
 pub use error::{Class, Error};
 pub use mark::Mark;
-pub use observed::{ObservedContainer, ObservedEngine, ObservedNode, Phase, Provisioned, TaggedResource};
+pub use observed::{
+    NodeCoverage, ObservedContainer, ObservedEngine, ObservedNode, Phase, Provisioned, TaggedResource,
+};
 pub use provision::{
     Credentials, Ending, NodeEdit, Nodes, Pending, Progress, Provisioner, Snapshots, Upkeep, Volumes,
 };

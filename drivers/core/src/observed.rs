@@ -70,8 +70,20 @@ pub struct ObservedEngine {
     pub health_reason: BTreeMap<String, String>,
     /// The nodes, ordered by name.
     pub nodes: Vec<ObservedNode>,
-    /// Whether `nodes` has every worker that is in service, under the provisioner's name, but no master.
-    pub lists_workers: bool,
+    /// Which nodes are certain to be in `nodes`.
+    pub coverage: NodeCoverage,
+}
+
+/// The nodes that an engine lists whenever they are in service.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum NodeCoverage {
+    /// The absence of a node means nothing.
+    #[default]
+    Unknown,
+    /// Every worker, under the provisioner's name, but no master.
+    Workers,
+    /// Every node, but perhaps under another name than the provisioner's.
+    All,
 }
 
 /// A node of a cluster.

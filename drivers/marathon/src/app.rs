@@ -1,10 +1,13 @@
 //! Marathon's representation of an app.
 
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use drivers_core::{Error, Mark, mark};
 use serde::Deserialize;
 use serde_json::Value;
+
+/// Marathon's message goes on with a reason, which is empty for the health checks that Mesos runs.
+const KILLED_AS_UNHEALTHY: &str = "Task was killed since health check failed";
 
 /// An app with its embedded resources.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -22,6 +25,7 @@ pub(super) struct App {
     pub(super) labels: BTreeMap<String, String>,
     pub(super) tasks_running: u32,
     pub(super) tasks_healthy: u32,
+    tasks_unhealthy: u32,
     /// The deployments that lock the app.
     pub(super) deployments: Vec<Identified>,
     pub(super) tasks: Vec<Task>,
@@ -157,7 +161,18 @@ impl App {
     pub(super) fn failure_since(&self, version: &str) -> Option<String> {
         let failure =
             self.last_task_failure.as_ref().filter(|failure| failure.version.as_str() >= version)?;
+        if failure.message.starts_with(KILLED_AS_UNHEALTHY) {
+            return Some("it was killed, because its liveness probe has failed".to_owned());
+        }
         Some(if failure.message.is_empty() { failure.state.clone() } else { failure.message.clone() })
+    }
+
+    /// Returns why a task that has not failed does not get ready.
+    pub(super) fn obstacle(&self) -> Option<String> {
+        if self.unschedulable.is_none() && self.tasks_unhealthy > 0 {
+            return Some("its liveness probe fails".to_owned());
+        }
+        self.unschedulable.clone()
     }
 
     /// Returns the ID of an instance's first task, if the last failure was of a later one.
@@ -165,9 +180,9 @@ impl App {
         first_task_id(&self.last_task_failure.as_ref()?.task_id)
     }
 
-    /// Returns the first task in this state.
+    /// Returns a task in this state: one of the newest version, which a rolling update does not end.
     pub(super) fn task_in(&self, state: TaskState) -> Option<&Task> {
-        self.tasks.iter().find(|task| task.state == state)
+        self.tasks.iter().filter(|task| task.state == state).min_by_key(|task| Reverse(&task.version))
     }
 
     /// Returns whether an instance has no agent.

@@ -13,7 +13,7 @@ use super::{
     client::Client,
     deployments::{self, RETRY_AFTER},
     name,
-    placement::{self, Agents},
+    placement::{self, Candidates},
     run::{self, Run},
     spec,
 };
@@ -55,6 +55,17 @@ enum Next {
     Failed(String),
     /// The change is not safe in the container's state, for this reason.
     Unsafe(String),
+}
+
+impl Next {
+    /// Returns whether this action of a start may choose an agent. Only then must the Mesos master answer.
+    fn may_place(&self, app: &App) -> bool {
+        match self {
+            Self::Request => true,
+            Self::Wait => app.instances > 0 && app.tasks.is_empty(),
+            Self::Done | Self::Failed(_) | Self::Unsafe(_) => false,
+        }
+    }
 }
 
 /// Decides the next action. The app's labels show whether this operation has already requested the change, so
@@ -180,42 +191,39 @@ pub(super) async fn change(
     change: Change,
 ) -> Result<ObservedContainer, Error> {
     let end = Instant::now() + change.limit().saturating_sub(LAST_REQUEST_RESERVE);
-    // Read before the app, so that the resources of its own task never make its agent look full.
-    let agents = if change == Change::Stop { Agents::default() } else { Agents::fetch(client).await? };
-    let mut is_first_poll = true;
+    let mut candidates = None;
+    // A call chooses an agent once, because its list of agents ages. Its retry fetches another.
+    let mut may_move = true;
     loop {
-        let gone = || Error::Gone(format!("Marathon has no app {}", name::container(cluster, id)));
-        let (app, observed) = inspect(client, cluster, id).await?.ok_or_else(gone)?;
+        let (app, observed) = inspect(client, cluster, id).await?.ok_or_else(|| gone(cluster, id))?;
         check_owner(mark, &observed)?;
         app.check_epoch(mark)?;
-        match next(&app, mark, change) {
+        let next = next(&app, mark, change);
+        let needs_agent = change != Change::Stop && next.may_place(&app);
+        if needs_agent && candidates.is_none() {
+            candidates = Some(Candidates::fetch(client).await?);
+            // The app is read again, so that the resources of its own task never make its agent look full.
+            continue;
+        }
+        match next {
             // A run that ends during its start need not wait for the next poll.
             Next::Done | Next::Failed(_) if observed.may_restart => end_run(client, &app, mark).await?,
             Next::Done => return Ok(observed),
             Next::Failed(reason) => return Err(Error::Refused(reason)),
             Next::Unsafe(reason) => return Err(Error::State(reason)),
-            Next::Wait => {
-                // Later polls would judge by outdated agents. The retry of this call fetches them again.
-                let may_move = is_first_poll && app.instances > 0 && app.tasks.is_empty();
-                if let Some(agent) = agents.alternative(&app).filter(|_| may_move) {
-                    let mut body = json!({"labels": spec::marked(&app.labels, mark)});
-                    placement::pin(&mut body, &app, id, agent);
-                    apps::change(client, &app, mark, OwnDeployment::Cancel, &body).await?;
-                }
+            Next::Wait if needs_agent && may_move => {
+                may_move = false;
+                move_if_stuck(client, &app, mark, id, candidates.as_ref()).await?;
             }
+            Next::Wait => {}
             Next::Request => {
-                let labels = spec::marked(&run::without_end(&app), mark);
-                let mut body = json!({"instances": change.instances(), "labels": labels});
-                spec::run_once(&mut body);
-                if change != Change::Stop {
-                    placement::pin(&mut body, &app, id, agents.choose(&app, id)?);
-                }
-                if apps::change(client, &app, mark, OwnDeployment::Await, &body).await? == Outcome::Gone {
-                    return Err(gone());
+                let agent = candidates.as_ref().map(|candidates| candidates.choose(&app, id)).transpose()?;
+                may_move = false;
+                if request(client, &app, mark, id, change, agent).await? == Outcome::Gone {
+                    return Err(gone(cluster, id));
                 }
             }
         }
-        is_first_poll = false;
         if Instant::now() >= end {
             return Err(match Run::of(&app) {
                 Run::Waiting(reason) => Error::Busy { reason, retry_after: RETRY_AFTER },
@@ -224,6 +232,42 @@ pub(super) async fn change(
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+fn gone(cluster: ClusterId, id: ContainerId) -> Error {
+    Error::Gone(format!("Marathon has no app {}", name::container(cluster, id)))
+}
+
+/// Requests a change. All but a stop have an `agent`.
+async fn request(
+    client: &Client,
+    app: &App,
+    mark: &Mark,
+    id: ContainerId,
+    change: Change,
+    agent: Option<&str>,
+) -> Result<Outcome, Error> {
+    let labels = spec::marked(&run::without_end(app), mark);
+    let mut body = json!({"instances": change.instances(), "labels": labels});
+    spec::run_once(&mut body);
+    if let Some(agent) = agent {
+        placement::pin(&mut body, app, id, agent);
+    }
+    apps::change(client, app, mark, OwnDeployment::Await, &body).await
+}
+
+/// Pins a start that has no task to another agent, if the present one cannot take it.
+async fn move_if_stuck(
+    client: &Client,
+    app: &App,
+    mark: &Mark,
+    id: ContainerId,
+    candidates: Option<&Candidates>,
+) -> Result<(), Error> {
+    let Some(agent) = candidates.and_then(|candidates| candidates.alternative(app)) else { return Ok(()) };
+    let mut body = json!({"labels": spec::marked(&app.labels, mark)});
+    placement::pin(&mut body, app, id, agent);
+    apps::change(client, app, mark, OwnDeployment::Cancel, &body).await.map(drop)
 }
 
 /// Scales a container's app to zero if its run has ended, and leaves it alone in any other state.

@@ -7,15 +7,12 @@ use drivers_core::{
     Connector, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Error, Mark, ObservedContainer,
     ObservedEngine, ObservedWorkload, Progress, Provisioned, WorkloadName, cache::Cache, limit,
 };
-use model::{
-    container::serving::Endpoint,
-    id::{ClusterId, ContainerId, WorkloadId},
-};
+use model::id::{ClusterId, ContainerId, WorkloadId};
 
 use super::{
     client::{Client, with_timeout},
     containers::{self, Change},
-    nodes::{self, Agents},
+    nodes::{self, Agents, NodeNames},
     provision::{Marathon, NAME},
     workloads,
 };
@@ -26,6 +23,7 @@ pub struct MesosEngine {
     client: Arc<Client>,
     cluster: ClusterId,
     agents: Agents,
+    names: Arc<NodeNames>,
 }
 
 impl MesosEngine {
@@ -43,28 +41,20 @@ impl MesosEngine {
         .await
     }
 
-    /// Gives each published port the name of its node, from which the API takes the node's public address.
-    /// Marathon knows only the agent's host name.
     async fn name_nodes(&self, containers: &mut [ObservedContainer]) -> Result<(), Error> {
-        let serving = containers.iter_mut().filter_map(|container| container.serving.as_mut());
-        let endpoints: Vec<&mut Endpoint> = serving.flat_map(|serving| &mut serving.endpoints).collect();
-        if endpoints.is_empty() {
+        if self.agents == Agents::External {
             return Ok(());
         }
-        let names = nodes::names(&self.client, self.agents).await?;
-        for endpoint in endpoints {
-            if let Some(name) = names.get(&endpoint.host) {
-                endpoint.node.clone_from(name);
-            }
-        }
-        Ok(())
+        let serving = containers.iter_mut().filter_map(|container| container.serving.as_mut());
+        self.names.apply(&self.client, serving.flat_map(|serving| &mut serving.endpoints).collect()).await
     }
 }
 
 #[async_trait]
 impl Engine for MesosEngine {
     async fn look(&self) -> Result<ObservedEngine, Error> {
-        with_timeout(limit::LOOK, "report its status", nodes::look(&self.client, self.agents)).await
+        with_timeout(limit::LOOK, "report its status", nodes::look(&self.client, self.agents, &self.names))
+            .await
     }
 
     async fn containers(&self, cluster: ClusterId) -> Result<Vec<ObservedContainer>, Error> {
@@ -162,13 +152,14 @@ impl Engine for MesosEngine {
 pub struct MesosConnector {
     known: Vec<Arc<Client>>,
     cached: Cache<ClusterId, Client>,
+    names: Cache<ClusterId, NodeNames>,
 }
 
 impl MesosConnector {
     /// A connector that uses the operator's clients of these Marathons for the clusters of the driver
     /// `marathon`, and for no others.
     pub fn new(attached: Option<&Marathon>) -> Self {
-        Self { known: attached.map(Marathon::clients).unwrap_or_default(), cached: Cache::default() }
+        Self { known: attached.map(Marathon::clients).unwrap_or_default(), ..Self::default() }
     }
 
     fn client(&self, cluster: &DesiredCluster, provisioned: &Provisioned) -> Result<Arc<Client>, Error> {
@@ -202,7 +193,9 @@ impl Connector for MesosConnector {
         } else {
             Agents::Provisioned(provisioned.node_addresses.len())
         };
-        Ok(Arc::new(MesosEngine { client: self.client(cluster, provisioned)?, cluster: cluster.id, agents }))
+        let client = self.client(cluster, provisioned)?;
+        let names = self.names.get(cluster.id, |_| true, || Ok::<_, Error>(NodeNames::default()))?;
+        Ok(Arc::new(MesosEngine { client, cluster: cluster.id, agents, names }))
     }
 }
 

@@ -28,6 +28,7 @@ mod deployments;
 mod engine;
 mod groups;
 mod manifest;
+mod master;
 mod name;
 mod nodes;
 mod placement;

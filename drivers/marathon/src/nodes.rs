@@ -3,16 +3,19 @@
 //! Mesos drops an agent from its list after 75 s of silence, and from then on only counts it as unreachable.
 //! That count also has every agent whose server we have deleted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
 
-use drivers_core::{Error, ObservedEngine, ObservedNode};
-use model::cluster::Health;
+use drivers_core::{Error, NodeCoverage, ObservedEngine, ObservedNode};
+use model::{cluster::Health, container::serving::Endpoint};
 use serde::Deserialize;
 
-use super::client::Client;
-
-/// The attribute in which the boot script gives an agent the name of its node.
-const NODE_ATTRIBUTE: &str = "jeroboam.node";
+use super::{
+    client::Client,
+    master::{Agent, State},
+};
 
 /// Whose servers the agents run on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,62 +32,50 @@ struct Info {
     version: Option<String>,
 }
 
-/// The fields of a master's `GET /state` that we use.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct State {
-    version: Option<String>,
-    slaves: Vec<Agent>,
-    /// Agents that have not re-registered since this master became leader.
-    recovered_slaves: Vec<Agent>,
-    /// A count, which Mesos writes with a decimal point.
-    unreachable_slaves: f64,
-}
+/// The names of a cluster's own nodes by the host names of their agents, as of the last look. They save a
+/// second `/state` in each poll.
+#[derive(Debug, Default)]
+pub(super) struct NodeNames(Mutex<BTreeMap<String, String>>);
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Agent {
-    id: String,
-    hostname: String,
-    /// `slave(1)@10.0.0.5:5051`.
-    pid: String,
-    active: bool,
-    resources: Resources,
-    attributes: BTreeMap<String, serde_json::Value>,
-}
+impl NodeNames {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 
-impl Agent {
-    fn node_name(&self) -> Option<&str> {
-        self.attributes.get(NODE_ATTRIBUTE)?.as_str()
+    fn update(&self, state: &State) {
+        let names =
+            |agent: &Agent| (agent.hostname.clone(), agent.node_name().unwrap_or(&agent.hostname).to_owned());
+        *self.lock() = state.slaves.iter().map(names).collect();
+    }
+
+    /// Gives each published port the name of its node, from which the API takes the node's public address.
+    /// Marathon knows only the agent's host name.
+    pub(super) async fn apply(&self, client: &Client, endpoints: Vec<&mut Endpoint>) -> Result<(), Error> {
+        if endpoints.iter().any(|endpoint| !self.lock().contains_key(&endpoint.host)) {
+            self.update(&State::fetch(client).await?);
+        }
+        for endpoint in endpoints {
+            if let Some(name) = self.lock().get(&endpoint.host) {
+                endpoint.node.clone_from(name);
+            }
+        }
+        Ok(())
     }
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Resources {
-    cpus: f64,
-    /// In MiB.
-    mem: f64,
-}
-
 /// Returns the versions, the health and the nodes.
-pub(super) async fn look(client: &Client, agents: Agents) -> Result<ObservedEngine, Error> {
+pub(super) async fn look(
+    client: &Client,
+    agents: Agents,
+    names: &NodeNames,
+) -> Result<ObservedEngine, Error> {
     let info: Option<Info> = client.show("/v2/info").await?;
     let info = info.ok_or_else(|| {
         Error::Broken("the endpoint is not a Marathon server: /v2/info was not found".to_owned())
     })?;
-    let state: State = client.leader("/state", None).await?;
+    let state = State::fetch(client).await?;
+    names.update(&state);
     observed(info.version, state, agents).bounded()
-}
-
-/// Returns the names of the cluster's own nodes by the host names of their agents.
-pub(super) async fn names(client: &Client, agents: Agents) -> Result<BTreeMap<String, String>, Error> {
-    if agents == Agents::External {
-        return Ok(BTreeMap::new());
-    }
-    let state: State = client.leader("/state", None).await?;
-    let name = |agent: &Agent| Some((agent.hostname.clone(), agent.node_name()?.to_owned()));
-    Ok(state.slaves.iter().filter_map(name).collect())
 }
 
 fn observed(version: Option<String>, state: State, agents: Agents) -> ObservedEngine {
@@ -122,7 +113,7 @@ fn observed(version: Option<String>, state: State, agents: Agents) -> ObservedEn
         health: Some(if healthy { Health::Healthy } else { Health::Unhealthy }),
         health_reason,
         nodes,
-        lists_workers,
+        coverage: if lists_workers { NodeCoverage::Workers } else { NodeCoverage::Unknown },
     }
 }
 

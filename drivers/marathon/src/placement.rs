@@ -6,38 +6,21 @@
 
 use drivers_core::Error;
 use model::id::ContainerId;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{app::App, client::Client, deployments::RETRY_AFTER};
+use super::{
+    app::App,
+    client::Client,
+    deployments::RETRY_AFTER,
+    master::{Agent, State},
+};
 
 /// It survives a reboot of the agent, after which Marathon launches the task again too.
 const DIRECTORY: &str = "/var/tmp";
 
-/// The fields of a master's `GET /state` that we use.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Agents {
-    slaves: Vec<Agent>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Agent {
-    hostname: String,
-    active: bool,
-    /// Set while the operator drains it.
-    deactivated: bool,
-    unreserved_resources: Resources,
-    used_resources: Resources,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Resources {
-    cpus: f64,
-    mem: f64,
-}
+/// The agents that a start can choose from.
+#[derive(Debug, Default)]
+pub(super) struct Candidates(Vec<Agent>);
 
 /// How well an agent suits an app. Later values are better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,30 +30,29 @@ enum Fit {
     HasRoom,
 }
 
-impl Agent {
-    fn fit(&self, app: &App) -> Fit {
-        // Mesos counts in thousandths.
-        let has = |total: f64, used: f64, needed: f64| total - used + 0.0005 >= needed;
-        let (total, used) = (&self.unreserved_resources, &self.used_resources);
-        if !self.active || self.deactivated {
-            Fit::Inactive
-        } else if has(total.cpus, used.cpus, app.cpus) && has(total.mem, used.mem, app.mem) {
-            Fit::HasRoom
-        } else {
-            Fit::Full
-        }
+fn fit(agent: &Agent, app: &App) -> Fit {
+    // Mesos counts in thousandths.
+    let has = |total: f64, used: f64, needed: f64| total - used + 0.0005 >= needed;
+    let total = &agent.unreserved_resources;
+    let used = &agent.used_resources;
+    if !agent.active || agent.deactivated {
+        Fit::Inactive
+    } else if has(total.cpus, used.cpus, app.cpus) && has(total.mem, used.mem, app.mem) {
+        Fit::HasRoom
+    } else {
+        Fit::Full
     }
 }
 
-impl Agents {
+impl Candidates {
     pub(super) async fn fetch(client: &Client) -> Result<Self, Error> {
-        client.leader("/state", None).await
+        Ok(Self(State::fetch(client).await?.slaves))
     }
 
     /// Returns the host names of the agents that suit the app best, in order.
     fn best(&self, app: &App) -> Vec<&str> {
-        let best_fit = self.slaves.iter().map(|agent| agent.fit(app)).max();
-        let best = self.slaves.iter().filter(|agent| Some(agent.fit(app)) == best_fit);
+        let best_fit = self.0.iter().map(|agent| fit(agent, app)).max();
+        let best = self.0.iter().filter(|agent| Some(fit(agent, app)) == best_fit);
         let mut names: Vec<&str> = best.map(|agent| agent.hostname.as_str()).collect();
         names.sort_unstable();
         names.dedup();
@@ -128,7 +110,7 @@ mod tests {
         };
         let slaves =
             [agent("a", true, 0.9), agent("b", true, 1.0), agent("c", false, 0.0), agent("d", true, 0.0)];
-        let agents: Agents = serde_json::from_value(json!({ "slaves": slaves })).unwrap();
+        let agents = Candidates(serde_json::from_value(json!(slaves)).unwrap());
         let app = |pinned: &str, has_declined: bool| {
             let reported =
                 json!({"cpus": 0.1, "mem": 128.0, "constraints": [["hostname", "CLUSTER", pinned]]});
@@ -144,6 +126,6 @@ mod tests {
         {
             assert_eq!(agents.alternative(&app(pinned, has_declined)), next, "{pinned}");
         }
-        assert!(Agents::default().choose(&app("", false), ContainerId::default()).is_err());
+        assert!(Candidates::default().choose(&app("", false), ContainerId::default()).is_err());
     }
 }

@@ -41,13 +41,13 @@ struct Rejections {
     declined: u32,
 }
 
-/// Sets [`App::unschedulable`]. The queue is read only if an app lacks tasks.
+/// Sets [`App::unschedulable`]. The queue is read only if an app waits for an agent.
 pub(super) async fn explain(client: &Client, apps: &mut [App]) -> Result<(), Error> {
-    if !apps.iter().any(App::lacks_tasks) {
+    if !apps.iter().any(awaits_agent) {
         return Ok(());
     }
     let Queue { queue } = client.show("/v2/queue").await?.unwrap_or_default();
-    for app in apps.iter_mut().filter(|app| app.lacks_tasks()) {
+    for app in apps.iter_mut().filter(|app| awaits_agent(app)) {
         let entry = queue.iter().find(|entry| entry.app.as_ref().is_some_and(|queued| queued.id == app.id));
         let offers = entry.map(|entry| &entry.processed_offers_summary);
         // Until the next offer, the queue still has the rejections of the app's former definition.
@@ -55,6 +55,11 @@ pub(super) async fn explain(client: &Client, apps: &mut [App]) -> Result<(), Err
         app.unschedulable = current.and_then(|offers| reason(app, offers));
     }
     Ok(())
+}
+
+fn awaits_agent(app: &App) -> bool {
+    // A container without a task and without a deployment has ended.
+    app.lacks_tasks() && (app.is_locked() || !app.labels.contains_key(mark::CONTAINER))
 }
 
 fn reason(app: &App, offers: &Offers) -> Option<String> {

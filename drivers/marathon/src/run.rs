@@ -5,14 +5,14 @@
 
 use std::collections::BTreeMap;
 
-use drivers_core::{Error, ObservedContainer, mark};
+use drivers_core::{ObservedContainer, mark};
 use model::container::{ContainerStatus, Serving, serving::Endpoint};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     app::{App, Task, TaskState},
     client::Client,
+    master::{self, TaskEnd},
     services,
 };
 
@@ -32,6 +32,8 @@ const UNKNOWN_OUTCOME: &str = "the process has ended, but its exit status is not
 
 /// The exit codes with which `docker run` reports that it could not start the program.
 const NOT_STARTED: std::ops::RangeInclusive<i64> = 125..=127;
+/// The exit code after SIGKILL. Mesos does not tell whether the kernel has sent it.
+const KILLED: i64 = 137;
 
 /// The state of a container's process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,42 +108,13 @@ fn first_failure(app: &App, version: &str) -> Option<String> {
     Some(if is_refused_relaunch { UNKNOWN_OUTCOME.to_owned() } else { failure })
 }
 
-/// The response of Mesos' `GET_TASKS`, which is the only one with the tasks' messages.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct AllTasks {
-    get_tasks: Tasks,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Tasks {
-    completed_tasks: Vec<CompletedTask>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct CompletedTask {
-    task_id: BTreeMap<String, String>,
-    statuses: Vec<TaskStatus>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct TaskStatus {
-    state: String,
-    message: String,
-}
-
-/// Asks the Mesos master for the outcome that a relaunch has overwritten in Marathon. The master keeps its
-/// last thousand tasks, until it restarts.
-async fn hidden_outcome(client: &Client, app: &App) -> Result<Option<String>, Error> {
-    let Some(id) = app.failure_hides() else { return Ok(None) };
-    let all: AllTasks = client.leader("/api/v1", Some(&json!({"type": "GET_TASKS"}))).await?;
-    let task = all.get_tasks.completed_tasks.into_iter().find(|task| task.task_id.get("value") == Some(&id));
-    let status = task.and_then(|mut task| task.statuses.pop());
-    Ok(status
-        .map(|status| if status.state == "TASK_FINISHED" { SUCCEEDED.to_owned() } else { status.message }))
+/// Asks the Mesos master for the outcome that a relaunch has overwritten in Marathon.
+async fn hidden_outcome(client: &Client, app: &App) -> Option<String> {
+    // A master that does not answer must not keep the app from being scaled.
+    match master::task_end(client, &app.failure_hides()?).await.ok()?? {
+        TaskEnd::Finished => Some(SUCCEEDED.to_owned()),
+        TaskEnd::Failed { message } => Some(message),
+    }
 }
 
 /// Returns the labels that record the end of a run, or `None` if it has not ended or is recorded already.
@@ -149,8 +122,7 @@ pub(super) async fn end_labels(client: &Client, app: &App) -> Option<BTreeMap<St
     let mut labels = BTreeMap::from([(end_label(app)?.to_owned(), app.config_version().to_owned())]);
     let mut outcome = first_failure(app, app.config_version());
     if outcome.as_deref() == Some(UNKNOWN_OUTCOME) {
-        // A master that does not answer must not keep the app from being scaled.
-        outcome = hidden_outcome(client, app).await.ok().flatten().or(outcome);
+        outcome = hidden_outcome(client, app).await.or(outcome);
     }
     labels.extend(outcome.map(|text| (OUTCOME.to_owned(), text.chars().take(MAX_OUTCOME).collect())));
     Some(labels)
@@ -176,10 +148,19 @@ pub(super) fn without_end(app: &App) -> BTreeMap<String, String> {
 /// Converts an app to a container, or returns `None` if it lacks a container's labels.
 pub(super) fn container(app: &App) -> Option<ObservedContainer> {
     let run = Run::of(app);
-    let exit_code = if let Run::Exited(reason) = &run { exit_code(reason) } else { None };
+    let exit_code = match &run {
+        // Marathon stores a failure a moment after the task has gone, so its absence counts only later.
+        Run::Exited(reason) if reason == SUCCEEDED && app.instances == 0 => Some(0),
+        Run::Exited(reason) => exit_code(reason),
+        _ => None,
+    };
     let (status, reason) = match run {
         Run::Stopped => (ContainerStatus::Stopped, None),
         Run::Running => (ContainerStatus::Running, None),
+        Run::Exited(reason) if exit_code == Some(KILLED) => {
+            let hint = format!("it was killed, perhaps for exceeding its memory limit of {} MiB", app.mem);
+            (ContainerStatus::Stopped, Some(format!("{reason}: {hint}")))
+        }
         Run::Waiting(reason) | Run::Exited(reason) => (ContainerStatus::Stopped, Some(reason)),
         Run::Unreachable(reason) => (ContainerStatus::Unknown, Some(reason)),
         Run::Failed(reason) => (ContainerStatus::Error, Some(reason)),
@@ -230,6 +211,8 @@ fn exit_code(message: &str) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     const OLD: &str = "2026-01-01T00:00:00.001Z";
@@ -260,6 +243,15 @@ mod tests {
     }
 
     #[test]
+    fn a_kill_names_the_memory_limit() {
+        let mut reported = reported(1, None, false, Some((STARTED, 137)));
+        reported["mem"] = 64.0.into();
+        let observed = container(&serde_json::from_value(reported).unwrap()).unwrap();
+        assert_eq!(observed.exit_code, Some(137));
+        assert!(observed.reason.unwrap().ends_with("memory limit of 64 MiB"));
+    }
+
+    #[test]
     fn only_an_ended_run_may_restart_and_its_outcome_survives_the_scaling() {
         use ContainerStatus::{Error, Running, Stopped, Unknown};
         for (mut reported, expected) in [
@@ -283,7 +275,9 @@ mod tests {
             reported["instances"] = 0.into();
             reported["versionInfo"]["lastConfigChangeAt"] = LATER.into();
             let scaled = container(&serde_json::from_value(reported).unwrap());
-            assert_eq!(scaled, Some(ObservedContainer { may_restart: false, ..observed }));
+            let has_succeeded = observed.reason.as_deref() == Some(SUCCEEDED);
+            let exit_code = if has_succeeded { Some(0) } else { observed.exit_code };
+            assert_eq!(scaled, Some(ObservedContainer { may_restart: false, exit_code, ..observed }));
         }
     }
 }

@@ -170,7 +170,7 @@ pub(super) fn same(reported: &[Value], wanted: &[Value]) -> bool {
     keys(reported) == keys(wanted)
 }
 
-/// Returns a service's address: the host and port of its first running task.
+/// Returns a service's address: the host and port of a running task.
 pub(super) fn address(name: &WorkloadName, apps: &[App]) -> Option<String> {
     let near = |app: &&App| name::of_work(&app.id).is_some_and(|work| work.namespace == name.namespace);
     apps.iter().filter(near).find_map(|app| {

@@ -76,7 +76,8 @@ pub(super) async fn apply(
     for part in [&desired.name.namespace, &desired.name.name] {
         if !name::is_valid(part) {
             return Err(Error::Refused(format!(
-                "{part:?} is not valid in a Marathon app ID; use lower-case letters, digits, '-' and '.'"
+                "{part:?} is not valid in a Marathon app ID; use lower-case letters, digits, '-' and '.', \
+                 with a letter or a digit at both ends"
             )));
         }
     }
@@ -202,10 +203,10 @@ async fn reconcile_pods(
     Ok(true)
 }
 
-/// Returns whether a deployment of the app is worth waiting for. One whose tasks fail or fit no agent may
-/// never end; later polls report its state.
+/// Returns whether a deployment of the app is worth waiting for. One whose tasks fail, fit no agent or are
+/// unhealthy may never end; later polls report its state.
 async fn is_deploying(client: &Client, app: &App, mark: &Mark) -> Result<bool, Error> {
-    if app.failure().is_none() && app.unschedulable.is_none() {
+    if app.failure().is_none() && app.obstacle().is_none() {
         return Ok(app.is_locked());
     }
     // It would count toward Marathon's limit for good. Only a rolling update still needs it, to end the
@@ -311,7 +312,7 @@ fn observed(record: &App, apps: &[App]) -> Option<ObservedWorkload> {
         observed.status = WorkloadStatus::Failed;
         observed.reason = Some(failure);
     } else {
-        observed.reason.clone_from(&app.unschedulable);
+        observed.reason = app.obstacle();
     }
     if observed.name.kind == WorkloadKind::Pod {
         observed.host = app.tasks.first().and_then(|task| task.host.clone());
@@ -343,4 +344,14 @@ fn the_pods_of_a_former_manifest_do_not_hide_a_failed_update() {
         (observed.status, observed.reason.as_deref()),
         (WorkloadStatus::Failed, Some("no such image"))
     );
+}
+
+#[test]
+fn a_failing_liveness_probe_is_named_before_and_after_the_kill() {
+    let mut reported = json!({"instances": 1, "tasksRunning": 1, "tasksUnhealthy": 1});
+    let app: App = serde_json::from_value(reported.clone()).unwrap();
+    assert_eq!(app.obstacle().as_deref(), Some("its liveness probe fails"));
+    reported["lastTaskFailure"] = json!({"message": "Task was killed since health check failed. Reason: "});
+    let app: App = serde_json::from_value(reported).unwrap();
+    assert!(app.failure().unwrap().ends_with("liveness probe has failed"));
 }

@@ -8,6 +8,7 @@ mod containers;
 mod addresses;
 mod adopting;
 mod backend_faults;
+mod contract_kit;
 mod docker;
 mod engine_id;
 mod kubernetes;

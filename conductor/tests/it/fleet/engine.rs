@@ -129,6 +129,7 @@ impl Engine for FleetEngine {
             health: Some(health),
             nodes,
             coe_version: Some("v1.34.0".to_owned()),
+            coverage: drivers_core::NodeCoverage::All,
             ..ObservedEngine::default()
         })
     }

@@ -6,7 +6,7 @@ use bollard::models::{
     ContainerInspectResponse, ContainerState, ContainerStateStatusEnum as DockerStatus, ContainerSummary,
     ContainerSummaryStateEnum as SummaryStatus, EndpointSettings, HealthStatusEnum, SystemInfo,
 };
-use drivers_core::{ObservedContainer, ObservedEngine, ObservedNode, mark};
+use drivers_core::{NodeCoverage, ObservedContainer, ObservedEngine, ObservedNode, mark};
 use model::{cluster::Health, container::ContainerStatus};
 
 /// The most characters that are kept of a health check's output.
@@ -70,7 +70,7 @@ pub(crate) fn engine(reported: SystemInfo, address: Option<String>) -> ObservedE
         health: Some(Health::Healthy),
         health_reason: BTreeMap::from(parts),
         nodes: vec![node],
-        lists_workers: false,
+        coverage: NodeCoverage::Unknown,
     }
 }
 

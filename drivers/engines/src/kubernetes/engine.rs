@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use drivers_core::{
-    Bytes, DesiredWorkload, Engine, Error, Execution, LogOptions, Mark, ObservedEngine, ObservedWorkload,
-    Progress, Watch, WorkloadName,
+    Bytes, DesiredWorkload, Engine, Error, Execution, LogOptions, Mark, NodeCoverage, ObservedEngine,
+    ObservedWorkload, Progress, Watch, WorkloadName,
     engine::{Drain, EngineNode, JoinToken, NodeDrain, NodeReport, Session},
     limit,
     untrusted::select::Fields,
@@ -177,7 +177,11 @@ impl KubernetesEngine {
 #[async_trait]
 impl Engine for KubernetesEngine {
     async fn look(&self) -> Result<ObservedEngine, Error> {
-        with_timeout(limit::LOOK, "report its status", self.describe()).await?.bounded()
+        let mut observed = with_timeout(limit::LOOK, "report its status", self.describe()).await?;
+        if self.drains() {
+            observed.coverage = NodeCoverage::All;
+        }
+        observed.bounded()
     }
 
     fn watch(&self) -> Option<Watch> {

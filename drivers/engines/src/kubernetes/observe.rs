@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use drivers_core::{ObservedEngine, ObservedNode, ObservedWorkload, WorkloadName, untrusted::select::Fields};
+use drivers_core::{
+    NodeCoverage, ObservedEngine, ObservedNode, ObservedWorkload, WorkloadName, untrusted::select::Fields,
+};
 use model::{
     cluster::Health,
     workload::{WorkloadKind, WorkloadStatus},
@@ -68,7 +70,7 @@ pub(super) fn engine(version: &Value, readiness: &str, nodes: &[NodeStatus]) -> 
         health: Some(if healthy { Health::Healthy } else { Health::Unhealthy }),
         health_reason,
         nodes: machines,
-        lists_workers: false,
+        coverage: NodeCoverage::Unknown,
     }
 }
 

@@ -6,7 +6,7 @@ use bollard::models::{
     EndpointPortConfigProtocolEnum as Protocol, Node, NodeSpecAvailabilityEnum as Availability,
     NodeSpecRoleEnum as Role, NodeState, Service, SystemInfo, Task, TaskSpec, TaskState as State,
 };
-use drivers_core::{Mark, ObservedContainer, ObservedEngine, ObservedNode, mark};
+use drivers_core::{Mark, NodeCoverage, ObservedContainer, ObservedEngine, ObservedNode, mark};
 use model::{
     cluster::Health,
     container::{
@@ -277,7 +277,7 @@ pub(super) fn engine(reported: SystemInfo, nodes: Vec<Node>) -> ObservedEngine {
         health: Some(if healthy { Health::Healthy } else { Health::Unhealthy }),
         health_reason,
         nodes,
-        lists_workers: false,
+        coverage: NodeCoverage::All,
     }
 }
 

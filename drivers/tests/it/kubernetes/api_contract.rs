@@ -10,7 +10,8 @@ use tokio_util::{
     io::StreamReader,
 };
 
-use super::server::{Http, IMAGE, JSON, LIMIT, MERGE, Server, eventually, on_both_servers, skipped};
+use super::server::{Http, IMAGE, JSON, MERGE, Server, skipped};
+use crate::contract_kit::{LIMIT, eventually, on_both_servers};
 
 on_both_servers![
     errors_have_a_status_body,

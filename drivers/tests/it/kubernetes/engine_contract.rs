@@ -14,8 +14,9 @@ use uuid::Uuid;
 use super::{
     fault_proxy::FaultProxy,
     place, pod,
-    server::{IMAGE, Server, eventually, fresh, on_both_servers, skipped},
+    server::{IMAGE, Server, skipped},
 };
+use crate::contract_kit::{eventually, fresh, on_both_servers};
 
 on_both_servers![
     server_describes_itself,

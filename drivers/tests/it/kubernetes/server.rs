@@ -1,7 +1,11 @@
 //! The two servers of the contract tests: the fake, and the real one whose kubeconfig is at
 //! `JEROBOAM_TEST_KUBERNETES` (see `cargo xtask kubernetes env`).
 
-use std::{io::Write, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    future::{Ready, ready},
+    path::PathBuf,
+    sync::Arc,
+};
 
 use drivers_core::{Access, Engine};
 use drivers_engines::kubernetes::{Client, KubernetesEngine, kubeconfig};
@@ -15,32 +19,12 @@ use serde_json::Value;
 use testkit::backend::kubernetes::FakeKubernetes;
 use uuid::Uuid;
 
+use crate::contract_kit::{self, fresh};
+
 /// An image that needs no pull: hollow nodes run nothing, and real ones have it preloaded.
 pub(super) const IMAGE: &str = "jeroboam-test:1";
 pub(super) const JSON: &str = "application/json";
 pub(super) const MERGE: &str = "application/merge-patch+json";
-/// The limit of every wait for a real server.
-pub(super) const LIMIT: Duration = Duration::from_secs(120);
-
-/// Declares the tests `fake::NAME` and `real::NAME` for each function that takes a [`Server`].
-macro_rules! on_both_servers {
-    ($($name:ident),* $(,)?) => {
-        mod fake {
-            $(#[tokio::test]
-            async fn $name() {
-                super::$name(&super::Server::fake()).await;
-            })*
-        }
-        mod real {
-            $(#[tokio::test]
-            async fn $name() {
-                let Some(server) = super::Server::real() else { return };
-                super::$name(&server).await;
-            })*
-        }
-    };
-}
-pub(super) use on_both_servers;
 
 /// An API server, and a cluster ID that is new to it.
 pub(super) struct Server {
@@ -56,6 +40,16 @@ impl Server {
         let url = fake.listener.url();
         let server = kubeconfig::Server { address: url.clone(), access: Access::default() };
         Self { fake: Some(fake), ..Self::new(server, Config::new(url.parse().unwrap())) }
+    }
+
+    pub(super) fn mock() -> Ready<Self> {
+        ready(Self::fake())
+    }
+
+    /// Each test removes its own objects.
+    pub(super) fn clean_up(self) -> Ready<()> {
+        drop(self);
+        ready(())
     }
 
     /// Prints SKIPPED if there is none.
@@ -124,28 +118,6 @@ impl Http {
     }
 }
 
-/// Returns an unused seed.
-pub(crate) fn fresh() -> u128 {
-    let text = std::fs::read_to_string("/proc/sys/kernel/random/uuid").unwrap();
-    text.trim().parse::<Uuid>().unwrap().as_u128() & !0xffff
-}
-
 pub(super) fn skipped(why: &str) {
-    // Bypasses the test harness, which captures the output of passing tests.
-    std::io::stderr()
-        .write_all(format!("SKIPPED: no Kubernetes to test against: {why}\n").as_bytes())
-        .unwrap();
-}
-
-/// Polls until `check` returns a value.
-pub(crate) async fn eventually<T>(what: &str, check: impl AsyncFn() -> Option<T>) -> T {
-    let polls = async {
-        loop {
-            if let Some(value) = check().await {
-                return value;
-            }
-            tokio::time::sleep(Duration::from_millis(250)).await;
-        }
-    };
-    tokio::time::timeout(LIMIT, polls).await.unwrap_or_else(|_| panic!("timed out waiting until {what}"))
+    contract_kit::skipped(&format!("no Kubernetes to test against: {why}"));
 }

@@ -4,10 +4,10 @@ use drivers_core::mark;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::server::{IMAGE, Server, launch_time, on_both_marathons};
-use crate::kubernetes::server::eventually;
+use super::server::{IMAGE, Server, launch_time};
+use crate::contract_kit::{eventually, on_both_servers};
 
-on_both_marathons!(
+on_both_servers!(
     only_put_creates_a_missing_app,
     a_deletion_overrides_a_lock_by_default,
     an_app_takes_a_service_port_by_default_and_leaves_its_group,

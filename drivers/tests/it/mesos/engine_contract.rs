@@ -9,10 +9,10 @@ use model::{
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::server::{IMAGE, Server, applied, launch_time, new_cluster, on_both_marathons};
-use crate::kubernetes::server::{eventually, fresh};
+use super::server::{IMAGE, Server, applied, launch_time, new_cluster};
+use crate::contract_kit::{eventually, fresh, on_both_servers};
 
-on_both_marathons!(
+on_both_servers!(
     cluster_is_created_once,
     every_node_reports_health,
     container_is_created_once,
@@ -88,7 +88,7 @@ fn pod(name: &str, mut container: Value) -> DesiredWorkload {
 async fn an_ended_container_stays_so_and_others_launch(server: &Server) {
     let engine = server.engine().await;
     let start = server.mark(2);
-    for (script, exit_code) in [("exit 0", None), ("exit 3", Some(3))] {
+    for (script, exit_code) in [("exit 0", Some(0)), ("exit 3", Some(3))] {
         let job = container(script);
         engine.create(&server.mark(1), &job).await.unwrap();
         engine.start(&start, job.id).await.unwrap();
@@ -171,6 +171,18 @@ async fn a_pod_that_fits_no_agent_says_why_and_holds_no_deployment(server: &Serv
     let observed = applied(&engine, &server.mark(2), &mended).await.unwrap();
     assert_eq!((observed.status, observed.reason), (WorkloadStatus::Running, None));
     assert_eq!(observed.address, observed.host.map(|host| format!("{host}:31080")));
+}
+
+/// The mock's health checks always pass.
+#[tokio::test]
+async fn a_pod_whose_probe_fails_is_created_before_its_first_kill() {
+    let Some(server) = Server::real() else { return };
+    let probe = json!({"tcpSocket": {"port": 80}, "periodSeconds": 2, "failureThreshold": 1000});
+    let desired = pod("deaf", json!({"livenessProbe": probe}));
+    let observed = applied(&server.engine().await, &server.mark(1), &desired).await.unwrap();
+    assert_eq!(observed.status, WorkloadStatus::Pending);
+    assert_eq!(observed.reason.as_deref(), Some("its liveness probe fails"));
+    server.clean_up().await;
 }
 
 async fn an_update_drops_what_the_manifest_has_dropped(server: &Server) {

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use certificates::{CertificateAuthority, Request};
 use drivers::Settings;
 use drivers_core::{
-    Access, Class, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Identity, Mark,
+    Access, Class, DesiredCluster, DesiredContainer, DesiredWorkload, Engine, Identity, Mark, NodeCoverage,
     ObservedWorkload, Phase, Provisioned, Registry, WorkloadName,
 };
 use model::{
@@ -233,14 +233,18 @@ async fn lost_agent_and_unreachable_master_are_reported() {
 #[tokio::test]
 async fn an_agent_that_mesos_no_longer_lists_makes_the_cluster_unhealthy() {
     let mut rig = Harness::new().await;
-    assert!(!rig.engine().look().await.unwrap().lists_workers, "the agents of earlier releases have no name");
+    assert_eq!(
+        rig.engine().look().await.unwrap().coverage,
+        NodeCoverage::Unknown,
+        "the agents of earlier releases have no name"
+    );
     rig.backend
         .meddle(|world| world.marathon.master.node_names.insert("agent-1".to_owned(), "minion-0".to_owned()));
     rig.set_agent("agent-2", AgentState::Unreachable);
     let seen = rig.engine().look().await.unwrap();
     assert_eq!(
-        (seen.health, seen.lists_workers, &*seen.nodes[0].name),
-        (Some(Health::Unhealthy), true, "minion-0")
+        (seen.health, seen.coverage, &*seen.nodes[0].name),
+        (Some(Health::Unhealthy), NodeCoverage::Workers, "minion-0")
     );
     assert!(seen.health_reason["agents"].starts_with("only 1 of 2"), "{seen:?}");
 
@@ -248,7 +252,7 @@ async fn an_agent_that_mesos_no_longer_lists_makes_the_cluster_unhealthy() {
     rig.set_agent("agent-3", AgentState::Active);
     assert_eq!(rig.engine().look().await.unwrap().health, Some(Health::Healthy));
     let seen = rig.attach(Default::default()).await.look().await.unwrap();
-    assert_eq!((seen.health, seen.lists_workers), (Some(Health::Unhealthy), false));
+    assert_eq!((seen.health, seen.coverage), (Some(Health::Unhealthy), NodeCoverage::Unknown));
     assert!(seen.health_reason["agents"].starts_with("1 unreachable"), "{seen:?}");
 }
 
@@ -264,6 +268,18 @@ async fn a_container_on_an_unreachable_agent_runs_elsewhere_only_on_request() {
     assert_eq!(engine.start(&rig.mark(1, 3), id).await.unwrap_err().class(), Class::State);
     let restarted = engine.reboot(&rig.mark(1, 4), id).await.unwrap();
     assert_eq!((restarted.status, restarted.address.as_deref()), (ContainerStatus::Running, Some("agent-2")));
+}
+
+#[tokio::test]
+async fn only_a_start_that_chooses_an_agent_needs_the_master() {
+    let rig = Harness::new().await;
+    let id = rig.engine().create(&rig.mark(1, 1), &container()).await.unwrap().id;
+    let without_master = rig.at(&rig.backend.marathon(), "127.0.0.1:1");
+    assert_eq!(without_master.start(&rig.mark(1, 2), id).await.unwrap_err().class(), Class::Broken);
+    let engine = rig.engine();
+    engine.start(&rig.mark(1, 2), id).await.unwrap();
+    assert_eq!(without_master.start(&rig.mark(1, 3), id).await.unwrap().status, ContainerStatus::Running);
+    assert_eq!(without_master.stop(&rig.mark(1, 4), id).await.unwrap().status, ContainerStatus::Stopped);
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@
 //! [`IMAGE`], and a supervisor that restarts it. The tests restart it and fill its limits, so they must run
 //! one at a time, and on a Marathon of their own.
 
-use std::{io::Write as _, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use drivers::Settings;
 use drivers_contract::Fixture;
@@ -20,32 +20,9 @@ use testkit::{
 };
 use uuid::Uuid;
 
-use crate::kubernetes::server::{eventually, fresh};
+use crate::contract_kit::{eventually, fresh, skipped};
 
 pub(super) const IMAGE: &str = "busybox:1";
-
-/// Declares the tests `mock::NAME` and `real::NAME` for each function that takes a [`Server`].
-macro_rules! on_both_marathons {
-    ($($name:ident),* $(,)?) => {
-        mod mock {
-            $(#[tokio::test]
-            async fn $name() {
-                let server = super::Server::mock().await;
-                super::$name(&server).await;
-                server.clean_up().await;
-            })*
-        }
-        mod real {
-            $(#[tokio::test]
-            async fn $name() {
-                let Some(server) = super::Server::real() else { return };
-                super::$name(&server).await;
-                server.clean_up().await;
-            })*
-        }
-    };
-}
-pub(super) use on_both_marathons;
 
 /// A Marathon, and a cluster that is new to it.
 pub(super) struct Server {
@@ -68,8 +45,7 @@ impl Server {
     pub(super) fn real() -> Option<Self> {
         let address = std::env::var("JEROBOAM_TEST_MARATHON").ok();
         if address.is_none() {
-            // Bypasses the test harness, which captures the output of passing tests.
-            std::io::stderr().write_all(b"SKIPPED: JEROBOAM_TEST_MARATHON is not set\n").unwrap();
+            skipped("JEROBOAM_TEST_MARATHON is not set");
         }
         Some(Self::new(address?, Vec::new()))
     }
