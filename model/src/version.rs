@@ -129,7 +129,7 @@ pub enum Gate {
     /// A user can replace a master although an expired CA fails the polls, and refusals name the way to a
     /// restore.
     RequestsWithoutApi,
-    /// A container on Mesos can publish ports.
+    /// A container on Mesos can publish ports, and its volumes are refused at the request.
     PortsOnMesos,
 }
 

@@ -8,6 +8,7 @@ It needs Mesos among the hand-built programs, which docs/internals/testing.md de
 import json
 import os
 import re
+import subprocess
 import sys
 import time
 import urllib.request
@@ -117,7 +118,7 @@ def create() -> None:
 
 def contract() -> None:
     """The Rust tests that otherwise run on the mock. They need Marathon to themselves."""
-    tests = ["mesos::api_contract::real", "mesos::engine_contract::real"]
+    tests = ["mesos::api_contract::real", "mesos::engine_contract::real", "mesos::engine_contract::a_pod_whose_probe_fails"]
     cargo = [os.environ["XTASK"], "cargo", "test", "--offline", "--workspace", "--test", "drivers-it", "--", "--test-threads=1"]
     output = run("env", f"JEROBOAM_TEST_MARATHON={cluster.show()['api_address']}", *cargo, *tests, cwd=ROOT, timeout_s=3600)
     (passed,) = re.findall(r"(\d+) passed", output)
@@ -149,7 +150,7 @@ def attached() -> None:
     demo.magnum("POST", "/clustertemplates", {"name": "apps", "coe": "mesos", "driver": "marathon", "image_id": "mesos"})
     apps = Cluster(demo, "apps")
     group = f"/jeroboam/{apps.create('apps')['uuid']}"
-    jobs = {"short": ("exit 3", 3), "long": ("sleep 20; exit 4", 4), "good": ("sleep 5", None)}
+    jobs = {"short": ("exit 3", 3), "long": ("sleep 20; exit 4", 4), "good": ("sleep 5", 0)}
     for name, (script, _) in jobs.items():
         run_container(apps, name, script)
 
@@ -165,6 +166,8 @@ def attached() -> None:
     eventually("another container to run", lambda: container("later")["status"] == "Running")
     time.sleep(30)
     assert have_ended() and [task_count(name) for name in [*jobs, "later"]] == [1] * 4
+    client = [str(MEMBERS / "jeroboam"), "--os-cloud", demo.name, "container", "run", "--cluster", apps.name, "--rm", IMAGE]
+    assert [subprocess.run([*client, "sh", "-c", f"sleep 5; exit {code}"], check=False, timeout=300).returncode for code in (0, 7)] == [0, 7]
     apps.delete()
     assert group not in fetch(cluster.show()["api_address"] + "/v2/groups")
     demo.magnum("DELETE", "/clustertemplates/apps")

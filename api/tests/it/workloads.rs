@@ -67,6 +67,20 @@ fn with_manifest(bay: &str, manifest: &str) -> String {
     json!({"bay_uuid": bay, "manifest": manifest, "manifest_url": null}).to_string()
 }
 
+#[tokio::test]
+async fn a_pull_policy_that_mesos_cannot_keep_gets_a_warning() {
+    let server = with_bays(&["kube"]).await;
+    let template = r#"{"name":"m","coe":"mesos","image_id":"i","driver":"racks"}"#;
+    server.post("/v1/clustertemplates", template).send().await.is(201);
+    server.post("/v1/bays", r#"{"name":"apps","baymodel_id":"m"}"#).send().await.is(201);
+    settled(&server, "/v1/bays/apps", "CREATE_COMPLETE").await;
+    let pod = POD.replace("image: nginx", "image: nginx, imagePullPolicy: Never");
+    for (bay, is_warned) in [("kube", false), ("apps", true)] {
+        let created = server.post("/v1/pods", &with_manifest(bay, &pod)).send().await.is(201);
+        assert_eq!(created.header("jeroboam-warning").is_some(), is_warned, "{bay}");
+    }
+}
+
 /// One object of the name `web` for each collection.
 fn manifests() -> [(&'static str, String); 3] {
     let service = json!({

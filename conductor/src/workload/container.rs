@@ -5,9 +5,9 @@
 //! at-most-once operation is not retried and ends as "outcome unknown".
 
 use model::{
-    container::Container,
+    container::{Container, Wanted},
     id::ContainerId,
-    operation::{Kind, Operation, State},
+    operation::{Kind, Operation, State, StepOutcome},
 };
 
 use crate::{
@@ -33,6 +33,9 @@ pub fn decide(operation: &Operation, container: Option<&Container>, facts: &Fact
     if let Some(end) = interrupted(operation) {
         return end;
     }
+    if is_pointless_start(operation, container) {
+        return Next::End(State::Failed, "a later request stops the container".to_owned());
+    }
     let own = plan(kind.word());
     match kind {
         Kind::ContainerCreate if attaches && !done(operation, ATTACH) => Next::Step(plan(ATTACH).followed()),
@@ -52,6 +55,12 @@ pub fn decide(operation: &Operation, container: Option<&Container>, facts: &Fact
     }
 }
 
+/// Returns whether this is a start that has not worked so far, and would only delay the stop that follows it.
+fn is_pointless_start(operation: &Operation, container: &Container) -> bool {
+    let has_failed = operation.steps.iter().any(|step| step.outcome() == StepOutcome::Failed);
+    operation.kind() == Kind::ContainerStart && has_failed && container.wanted() == Wanted::Stopped
+}
+
 /// Returns the target name that a container's steps declare.
 pub fn target(container: ContainerId) -> String {
     format!("jeroboam-{container}")
@@ -63,7 +72,7 @@ mod tests {
 
     use model::{
         container::{ContainerSpec, Volume, volume::CINDER},
-        operation::{Step, StepOutcome},
+        operation::Step,
     };
     use uuid::Uuid;
 
@@ -125,6 +134,14 @@ mod tests {
             assert!(begins(&decide(&open, true, &QUIET)), "{kind:?}");
             assert!(begins(&decide(&operation(kind, None), true, &QUIET)), "{kind:?}");
         }
+    }
+
+    #[test]
+    fn a_start_that_waits_yields_to_a_later_stop() {
+        let stopped = Container { wanted: Wanted::Stopped.into(), ..Container::default() };
+        let next = |step| super::decide(&operation(Kind::ContainerStart, step), Some(&stopped), &QUIET);
+        assert!(begins(&next(None)));
+        assert!(matches!(next(Some(StepOutcome::Failed)), Next::End(State::Failed, _)));
     }
 
     #[test]

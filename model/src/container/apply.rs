@@ -85,23 +85,10 @@ fn validate_create(
             format!("cluster {} is being deleted", cluster.id),
         );
     }
-    if cluster.coe == "mesos" && context.is_open(Gate::PortsOnMesos) {
-        if command.spec.is_supervised() || command.spec.registry.is_some() {
-            let message = "restart_policy, health_check, replicas and registry need the COE swarm or \
-                           swarm-mode; on Mesos, create an rc";
-            return refuse(Class::Invalid, "coe-unfit", message);
-        }
-    } else if cluster.coe == "mesos" && (command.spec.serves() || command.spec.registry.is_some()) {
-        let message = "ports, restart_policy, health_check, replicas and registry need the COE swarm or \
-                       swarm-mode; on Mesos, create an rc";
+    if cluster.coe == "mesos"
+        && let Some(message) = unfit_for_mesos(&command.spec, context.is_open(Gate::PortsOnMesos))
+    {
         return refuse(Class::Invalid, "coe-unfit", message);
-    }
-    if cluster.coe == "mesos" && command.spec.has_process_settings() {
-        return refuse(
-            Class::Invalid,
-            "coe-unfit",
-            "entrypoint, user and cpus need the COE swarm or swarm-mode; on Mesos, create an rc",
-        );
     }
     let volumes = resolve_volumes(context, &cluster, &command.spec.volumes)?;
     let ports = port::assign(context, &cluster, command, &[])?;
@@ -111,6 +98,31 @@ fn validate_create(
     operation::ensure_unused_id(context, command.operation)?;
     operation::ensure_capacity(context, &cluster)?;
     Ok((cluster, spec))
+}
+
+/// Returns why Marathon cannot run a container.
+fn unfit_for_mesos(spec: &ContainerSpec, has_ports: bool) -> Option<&'static str> {
+    let has_registry = spec.registry.is_some();
+    Some(match has_ports {
+        false if spec.serves() || has_registry => {
+            "ports, restart_policy, health_check, replicas and registry need the COE swarm or swarm-mode; on \
+             Mesos, create an rc"
+        }
+        false if spec.has_process_settings() => {
+            "entrypoint, user and cpus need the COE swarm or swarm-mode; on Mesos, create an rc"
+        }
+        true if spec.is_supervised() => {
+            "restart_policy, health_check and replicas need the COE swarm or swarm-mode; on Mesos, create an rc"
+        }
+        true if has_registry || !spec.volumes.is_empty() => {
+            "registry and volumes need the COE swarm or swarm-mode"
+        }
+        true if spec.has_process_settings() => {
+            "entrypoint, user and cpus need the COE swarm or swarm-mode; on Mesos, a pod can have a command \
+             and CPUs, and the image sets the user"
+        }
+        _ => return None,
+    })
 }
 
 /// Validates the volumes and fixes their driver to the template's current one, so that an upgrade does not

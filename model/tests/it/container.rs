@@ -203,6 +203,14 @@ fn keeping(number: u128, cluster: u128, mount_path: &str) -> Command {
 }
 
 #[test]
+fn volumes_on_mesos_are_refused_at_the_request() {
+    let mut world = World::new();
+    let mesos = world.template(2, "mesos");
+    world.cluster(11, mesos);
+    assert_eq!(world.refused(keeping(20, 11, "/data")).code, "coe-unfit");
+}
+
+#[test]
 fn volumes_are_validated_and_resolved_at_create() {
     let mut world = World::new();
     world.ready();

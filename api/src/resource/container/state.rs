@@ -108,11 +108,13 @@ impl<'a> Problem<'a> {
             ),
             State::Restarting | State::Failed => (
                 "its process has ended",
-                "Read its logs, and update its command, environment or memory limit.",
+                "Read its logs, and update its command, environment or memory limit. Mesos has neither logs \
+                 nor updates: create another container there.",
             ),
-            State::Error => {
-                ("the engine cannot run it", "Correct the cause, and update the container with force.")
-            }
+            State::Error => (
+                "the engine cannot run it",
+                "Correct the cause, and update the container with force. On Mesos, start it again.",
+            ),
             State::Creating => (
                 reason?,
                 "Its creation is being retried. Correct the cause, or update or delete the container.",

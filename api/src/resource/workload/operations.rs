@@ -8,6 +8,7 @@ use model::{
     workload::{Workload, WorkloadSpec, query},
 };
 use prost::Message;
+use serde_json::Value;
 use uuid::Uuid;
 
 use super::{
@@ -202,10 +203,19 @@ async fn read_back(call: &Call<'_>, applied: &Applied) -> Result<WriteResult, Er
     let workload = query::by_id(&*reading.view, WorkloadId::new(applied.object()))?;
     let gone =
         || Error::missing("the workload was created but has since been deleted").replayed(applied.replayed);
-    Ok(WriteResult {
-        workload: encrypt::decrypted(call, &*reading.view, workload.ok_or_else(gone)?)?,
-        replayed: applied.replayed,
-    })
+    let workload = encrypt::decrypted(call, &*reading.view, workload.ok_or_else(gone)?)?;
+    let cluster = cluster::query::by_id(&*reading.view, workload.cluster)?;
+    if cluster.is_some_and(|cluster| cluster.coe == "mesos") && forbids_pulling(&workload.spec) {
+        call.warn("imagePullPolicy Never has no effect on Mesos: an agent pulls the image if it lacks it");
+    }
+    Ok(WriteResult { workload, replayed: applied.replayed })
+}
+
+/// Looks only at the first container, because a pod on Mesos has no other.
+fn forbids_pulling(spec: &WorkloadSpec) -> bool {
+    let Ok(manifest) = manifest::object(&spec.manifest).map(Value::Object) else { return false };
+    let pod = manifest.pointer("/spec/template").unwrap_or(&manifest);
+    pod.pointer("/spec/containers/0/imagePullPolicy").is_some_and(|policy| policy == "Never")
 }
 
 /// Replaces a workload's manifest and waits until the engine has applied it.

@@ -27,7 +27,7 @@ impl Problem {
         };
         Some(Self {
             cause,
-            remedy: "If this lasts, read the pods' logs and check the nodes, then update the manifest.",
+            remedy: "If this lasts, check the nodes and, on Kubernetes, the pods' logs. Then update the manifest.",
         })
     }
 }

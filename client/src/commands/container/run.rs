@@ -14,8 +14,9 @@ use crate::{
 };
 
 /// The most polls for an exit status after the end of the logs.
-const EXIT_POLLS: u32 = 300;
+const EXIT_POLLS: u32 = 600;
 const EXIT_POLL_PAUSE: Duration = Duration::from_millis(200);
+const RUN_POLL_PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct Run {
@@ -68,18 +69,42 @@ async fn attend(client: &Client, uuid: &str) -> Result<u8, Error> {
 
 async fn await_exit(client: &Client, uuid: &str) -> Result<u8, Error> {
     let request = Request::get(&[CONTAINERS, uuid, "logs"])?.waits_for_engine();
-    if logs::follow(client, request).await? == logs::End::ClosedPipe {
-        return Ok(128 + 13);
-    }
+    let has_logs = match logs::follow(client, request).await {
+        Ok(logs::End::ClosedPipe) => return Ok(128 + 13),
+        Ok(logs::End::Exited) => true,
+        // Mesos has no logs, and a policy may forbid them.
+        Err(Error::Refused(reason)) => {
+            note!("jeroboam: warning: waiting without logs: {}", printable(&reason));
+            await_end(client, uuid).await?;
+            false
+        }
+        Err(error) => return Err(error),
+    };
     let mut polls = 0;
     loop {
         let container: Container = client.api.fetch_async(&Request::get(&[CONTAINERS, uuid])?).await?;
         polls += 1;
-        if matches!(container.status.as_str(), "Stopped" | "Error") || polls == EXIT_POLLS {
+        let is_final = match container.status.as_str() {
+            // Mesos reports a success only some time after the stop.
+            "Stopped" => has_logs || container.exit_code.is_some(),
+            status => status == "Error",
+        };
+        if is_final || polls == EXIT_POLLS {
             print_problem(&container);
             return exit_status(container.exit_code);
         }
         tokio::time::sleep(EXIT_POLL_PAUSE).await;
+    }
+}
+
+/// Polls for as long as the container runs.
+async fn await_end(client: &Client, uuid: &str) -> Result<(), Error> {
+    loop {
+        let container: Container = client.api.fetch_async(&Request::get(&[CONTAINERS, uuid])?).await?;
+        if !matches!(container.status.as_str(), "Running" | "Paused") {
+            return Ok(());
+        }
+        tokio::time::sleep(RUN_POLL_PAUSE).await;
     }
 }
 
