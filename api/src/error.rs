@@ -27,6 +27,8 @@ pub(crate) struct Error {
     replayed: bool,
     /// The header `Jeroboam-Error`, for causes that a client acts on. The body's `code` is Magnum's.
     tag: Option<&'static str>,
+    /// The header `Jeroboam-Code`, if the error has a closer one than that of its status.
+    refusal_code: Option<Box<str>>,
     /// Whether the rest of the body stays unread, so that the connection cannot be reused.
     closes: bool,
     /// The internal cause. Logged, never sent.
@@ -71,7 +73,15 @@ impl Error {
     }
 
     fn of(kind: Kind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), replayed: false, tag: None, closes: false, cause: None }
+        Self {
+            kind,
+            message: message.into(),
+            replayed: false,
+            tag: None,
+            refusal_code: None,
+            closes: false,
+            cause: None,
+        }
     }
 
     pub(crate) fn class(class: Class, message: impl Into<String>) -> Self {
@@ -171,6 +181,12 @@ impl Error {
         self
     }
 
+    /// Gives the refusal a stable code.
+    pub(crate) fn coded(mut self, code: &str) -> Self {
+        self.refusal_code = Some(code.replace(' ', "-").into());
+        self
+    }
+
     /// Closes the connection after the response.
     pub(crate) fn closing(mut self) -> Self {
         self.closes = true;
@@ -236,6 +252,14 @@ impl Error {
         }
     }
 
+    /// Without a closer code, it is the status in words, such as `bad-request`.
+    fn stable_code(&self) -> String {
+        match self.refusal_code.as_deref().or(self.tag) {
+            Some(code) => code.to_owned(),
+            None => self.status().canonical_reason().unwrap_or_default().to_lowercase().replace(' ', "-"),
+        }
+    }
+
     /// Builds the HTTP response and logs the internal cause, if any.
     pub(crate) fn respond(self, request_id: &str, auth_uri: &str) -> Response<Body> {
         let status = self.status();
@@ -251,6 +275,9 @@ impl Error {
         }
         if let Some(tag) = self.tag {
             headers.insert(HeaderName::from_static("jeroboam-error"), HeaderValue::from_static(tag));
+        }
+        if let Ok(code) = HeaderValue::try_from(self.stable_code()) {
+            headers.insert(HeaderName::from_static("jeroboam-code"), code);
         }
         if self.closes || matches!(self.kind, Kind::Slow | Kind::TooLarge | Kind::Malformed) {
             headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
@@ -323,7 +350,7 @@ fn seconds(after: Duration) -> u64 {
 
 impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Self {
-        Self::class(refusal.class(), refusal.message)
+        Self::class(refusal.class(), refusal.message).coded(&refusal.code)
     }
 }
 

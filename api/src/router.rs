@@ -141,6 +141,7 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Post "/v1/clusters/{cluster}/actions/upgrade", NONE, Json, cluster::actions::upgrade),
     line!(Post "/v1/clusters/{cluster}/actions/restore", NONE, Json, cluster::actions::restore),
     line!(Post "/v1/clusters/{cluster}/actions/resync", NONE, Json, cluster::resync::resync),
+    line!(Post "/v1/clusters/{cluster}/actions/renew-address", NONE, Json, cluster::address::renew),
     line!(Get "/v1/clusters/{cluster}/kubeconfig", &["role"], Json, certificate::kubeconfig::show),
     line!(Post "/v1/clusters/{cluster}/credentials", NONE, Json, certificate::login::issue),
     line!(Get "/v1/clusters/{cluster}/snapshots", NONE, Json, snapshot::list),

@@ -90,6 +90,10 @@ impl CallHandler for PeerService {
                 self.obstacles(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode)
             }
             method::SURVEY => self.survey(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
+            method::RENEW_ADDRESS => self
+                .renew_address(decode::<ObserveClusterRequest>(body)?.cluster)
+                .await
+                .map(|()| Bytes::new()),
             method::JOIN => self.join(&decode(body)?).await.map(encode),
             method::TUNNEL_WRITE => self.tunnels.write(from, decode(body)?).await.map(|()| Bytes::new()),
             method::SESSION_INPUT => self.sessions.write(decode(body)?).await.map(|()| Bytes::new()),
@@ -318,6 +322,28 @@ impl PeerService {
             self.await_node_records(&worker, &desired).await?;
         }
         Ok(findings)
+    }
+
+    async fn renew_address(&self, id: ClusterId) -> Result<(), Refused> {
+        let view = self.view().await?;
+        let worker = self.owned(&view, id)?;
+        let desired = self.cluster_view(&view, id)?.desired;
+        drop(view);
+        let proof =
+            self.shared.lease.prove(worker.epoch).ok_or_else(|| transient("the owner has no lease"))?;
+        let renew = async {
+            let provisioner = self.shared.registry.provisioner(&desired)?;
+            let upkeep =
+                provisioner.upkeep().ok_or_else(|| desired.unsupported("renew a cluster's address"))?;
+            upkeep.renew_address(worker.epoch, &desired).await
+        };
+        let caller = self.shared.caller(id, worker.epoch, "repair");
+        let renewed = Box::pin(self.shared.lease.guard(proof, caller.makes(renew))).await;
+        renewed
+            .map_err(|_| transient("the owner's lease has expired"))?
+            .map_err(|error| to_refusal(&error))?;
+        worker.request_poll();
+        Ok(())
     }
 
     /// A resize names nodes by their records, which only a poll makes for an adopted cluster.

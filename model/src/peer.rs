@@ -43,6 +43,8 @@ pub mod method {
     pub const OBSTACLES: &str = "cluster.obstacles";
     /// [`super::ObserveClusterRequest`] → [`crate::cluster::resync::Findings`].
     pub const SURVEY: &str = "cluster.survey";
+    /// [`super::ObserveClusterRequest`] → nothing, once the owner has recorded the request.
+    pub const RENEW_ADDRESS: &str = "cluster.renew_address";
     /// [`super::join::JoinRequest`] → [`super::join::JoinResponse`].
     pub const JOIN: &str = "cluster.join";
     /// [`super::TunnelRequest`] → stream of a master's bytes; to any member, which refuses unless it holds a

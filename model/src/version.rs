@@ -38,6 +38,9 @@ pub const NODE_DEFAULTS: u32 = 23;
 /// The cluster version from which a restore can name a zone.
 pub const RESTORE_ZONES: u32 = 23;
 
+/// The cluster version from which clusters and node groups record [their own labels](crate::cluster::own_labels).
+pub const OWN_LABELS: u32 = 23;
+
 /// The cluster version from which clusters of Magnum are adopted.
 pub const ADOPTION: u32 = 22;
 
@@ -192,6 +195,10 @@ pub fn needed(command: &Command) -> u32 {
     match command {
         Command::TemplateImport(_) | Command::QuotaImport(_) => 10,
         Command::LedgerWrite(_) => 13,
+        Command::ClusterCreate(command) if command.spec.own_labels.is_some() => {
+            OWN_LABELS.max(command.spec.label_version)
+        }
+        Command::NodeGroupCreate(command) if command.group.own_labels.is_some() => OWN_LABELS,
         Command::ClusterCreate(command) if command.spec.label_version > 0 => command.spec.label_version,
         Command::ClusterChange(command) if command.target.spec.label_version > 0 => {
             command.target.spec.label_version

@@ -184,13 +184,15 @@ test('the first page names nodes that are not ready, and never takes a partial r
     for (const text of texts) await problems.getByText(text).waitFor();
     assert.equal(await problems.getByText('None reported').count(), Number(texts.includes('None reported')));
   };
-  /** @type {(health_status: string, health_status_reason: Record<string, string>) => {json: unknown}} */
-  const health = (health_status, health_status_reason) => ({ json: { clusters: [{ ...model, health_status, health_status_reason }] } });
-  await expectFor(health('UNHEALTHY', { api: 'ok', 'fine.Ready': 'True', [`${MARKUP}.Ready`]: 'False' }), `1 node not ready: ${MARKUP}`, 'Reboot or replace');
-  await expectFor(health('UNKNOWN', { api: 'connection refused' }), 'api: connection refused', 'masters are running');
+  /** @type {(health_status: string, ...findings: object[]) => {json: unknown}} */
+  const health = (health_status, ...findings) => ({ json: { clusters: [{ ...model, health_status, findings }] } });
+  const stopped = { code: 'server-stopped', cause: `the server of ${MARKUP} is SHUTOFF`, remedy: 'start it' };
+  const silent = { code: 'api-unavailable', cause: 'the API does not work', detail: 'connection refused', remedy: 'check the masters' };
+  await expectFor(health('UNHEALTHY', stopped, silent), stopped.cause, 'Start it.');
+  await expectFor(health('UNKNOWN', silent), 'the API does not work: connection refused', 'Check the masters.');
   await expectFor({ json: { clusters: [model], next: 'more' } }, 'Not fully checked', 'Only the newest');
   await expectFor({ status: 403, json: {} }, 'clusters with a problem could not be read');
-  await expectFor(health('HEALTHY', { api: 'ok', 'warning.placement': 'shared' }), 'None reported');
+  await expectFor(health('HEALTHY', { code: 'masters-crowded', warning: true, cause: 'shared', remedy: 'replace one' }), 'None reported');
 
   // Without a reload, so that the earlier verdict has to be withdrawn.
   await page.route('**/v1/containers?*', (route) => route.abort());

@@ -79,6 +79,10 @@ pub(super) const LINES: &[Line] = &[
         "POST /v1/clusters/{cluster}/actions/resync",
         "Brings the cluster's records in line with the cloud, without touching a node.",
     ),
+    plain(
+        "POST /v1/clusters/{cluster}/actions/renew-address",
+        "Gives a cluster whose API has lost its floating IP a new one.",
+    ),
     fields(
         "POST /v1/clusters/{cluster}/credentials",
         login::declare_fields,

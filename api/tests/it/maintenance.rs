@@ -273,3 +273,16 @@ async fn operators_edit_the_catalog_and_run_fleet_upgrades() {
     send("DELETE", "/upgrade", "").await.is(204);
     assert_eq!(send("GET", "/upgrade", "").await.is(200).json()["status"], "STOPPED");
 }
+
+/// The drawn sequences and the test cloud cover the renewal itself.
+#[tokio::test]
+async fn an_address_is_renewed_only_for_its_project_and_by_a_driver_that_can() {
+    let cluster = OwnedCluster::create("heat", "kubernetes", json!({})).await;
+    let path = format!("{}/actions/renew-address", cluster.path);
+    cluster.server.post(&path, "{}").anonymous().send().await.is(401);
+    let answer = cluster.server.post(&path, "{}").as_("other").send().await.is(404);
+    assert_eq!(answer.header("jeroboam-code"), Some("cluster-missing"));
+    cluster.server.post(&path, r#"{"address": "192.0.2.1"}"#).send().await.is(400);
+    let answer = cluster.server.post(&path, "{}").send().await.is(400);
+    assert!(answer.text.contains("renew a cluster's address"), "{}", answer.text);
+}

@@ -73,6 +73,17 @@ pub(crate) struct Cluster {
     /// Not in the plain list.
     pub(crate) project_id: Option<String>,
     pub(crate) adoption: Option<Adoption>,
+    #[serde(default)]
+    pub(crate) findings: Vec<Finding>,
+}
+
+/// Something that is wrong with a cluster.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Finding {
+    pub(crate) code: String,
+    pub(crate) warning: bool,
+    pub(crate) cause: String,
+    pub(crate) remedy: String,
 }
 
 impl Cluster {

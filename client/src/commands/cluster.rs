@@ -100,6 +100,8 @@ pub(crate) enum Cluster {
     Nodes(Named),
     /// List a cluster's cloud resources, and the stage of each node
     Resources(Named),
+    /// Give a cluster whose API has lost its floating IP a new one
+    RenewAddress(Named),
     /// Bring a cluster's records in line with the cloud after a restore of the members, without touching a
     /// node
     Resync {
@@ -301,7 +303,7 @@ impl Cluster {
             Self::Show(Named { cluster }) => {
                 let request = Request::get(&[CLUSTERS, cluster])?.shown();
                 let cluster: Document<objects::Cluster> = client.api.fetch(&request)?;
-                client.output.print(&cluster, &render::object(&cluster.json))?;
+                client.output.print(&cluster, &render::cluster(&cluster))?;
                 // Scripts poll with --json, and should not read all events each time.
                 if !client.output.json {
                     warnings::of_cluster(&client.api, &cluster.uuid);
@@ -337,6 +339,16 @@ impl Cluster {
                 let request = Request::get(&[CLUSTERS, cluster, "resources"])?;
                 let ledger: Document<Ledger> = client.api.fetch(&request)?;
                 client.output.print(&ledger, &render::ledger(&ledger))
+            }
+            Self::RenewAddress(Named { cluster }) => {
+                let cluster = client.cluster(cluster)?;
+                let path = [CLUSTERS, &cluster.uuid, "actions", "renew-address"];
+                client.api.send(&Request::new(Method::POST, &path)?)?;
+                client.confirm(
+                    "cluster",
+                    &cluster,
+                    "getting a new address; fetch its kubeconfig once it is healthy",
+                )
             }
             Self::Resync { target, plan } => {
                 let request = Request::new(Method::POST, &[CLUSTERS, &target.cluster, "actions", "resync"])?;

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::{
     api::{
-        objects::{Document, DryRun, Ledger, Operation, Plan, Resync},
+        objects::{Cluster, Document, DryRun, Finding, Ledger, Operation, Plan, Resync},
         printable,
     },
     table::{coloured, table, text},
@@ -98,6 +98,25 @@ pub(super) fn object(object: &Value) -> String {
         }
     }
     text(&table)
+}
+
+/// Formats a cluster, with its findings below the fields.
+pub(super) fn cluster(cluster: &Document<Cluster>) -> String {
+    let mut fields = cluster.json.clone();
+    if let Value::Object(fields) = &mut fields {
+        fields.retain(|name, _| name != "findings");
+    }
+    let mut text = object(&fields);
+    for Finding { code, warning, cause, remedy } in &cluster.findings {
+        let severity = if *warning { "Warning" } else { "Problem" };
+        text += &format!(
+            "\n{severity} {}: {}\n  Remedy: {}\n",
+            printable(code),
+            printable(cause),
+            printable(remedy)
+        );
+    }
+    text
 }
 
 pub(super) fn ledger(ledger: &Ledger) -> String {

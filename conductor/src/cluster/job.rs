@@ -21,6 +21,9 @@ pub(crate) struct Job {
     pub(super) batch: Vec<Machine>,
     /// The nodes of later batches.
     pub(super) waiting: Vec<Machine>,
+    pub(super) is_first_batch: bool,
+    /// The most workers in a batch.
+    pub(super) batch_max: usize,
     /// The records of all nodes, if the operation may change nodes.
     pub(super) recorded: Vec<Node>,
     /// The recorded endpoint, if the operation may change nodes.
@@ -71,6 +74,8 @@ impl Job {
         };
         let roll = operation.roll.unwrap_or_default();
         Ok(Self {
+            is_first_batch: roll.batches == 1,
+            batch_max: if roll.batch_max == 0 { usize::MAX } else { roll.batch_max as usize },
             batch: roll.batch,
             waiting: roll.waiting,
             recorded,

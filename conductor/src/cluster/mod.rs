@@ -14,6 +14,7 @@ pub(crate) mod nodes;
 pub(crate) mod observe;
 pub(crate) mod obstacles;
 
+pub(crate) mod care;
 pub(crate) mod deposit;
 
 pub(crate) mod trust;

@@ -7,7 +7,7 @@ use drivers_core::{
     provision::Condition,
 };
 use model::{
-    cluster::{Cluster, Health, Observed},
+    cluster::{Cluster, Health, Observed, finding::is_well},
     command::Observation,
     driver::Setting,
     id::{ClusterId, NodeId, OperationId},
@@ -152,6 +152,11 @@ async fn observe_endpoint(
 /// Adds the provisioner's findings to the health.
 pub(crate) fn add_condition(observed: &mut Observed, condition: Option<&Condition>) {
     let Some(condition) = condition else { return };
+    let is_down =
+        |(part, state): (&String, &String)| (part == "api" || part.ends_with(".Ready")) && !is_well(state);
+    if observed.health_reason.iter().any(is_down) {
+        observed.health_reason.extend(condition.causes.clone());
+    }
     observed.health_reason.extend(condition.findings.clone());
     if !condition.is_healthy() {
         observed.set_health(Health::Unhealthy);

@@ -73,7 +73,8 @@ pub(crate) fn between(
     let reports = seen.condition.is_some()
         && open.iter().all(|operation| operation.kind() != operation::Kind::ClusterRotate);
     let outage = cluster.observed.as_ref().filter(|before| {
-        reports && before.health.is_some() && (seen.engine.is_err() || before.health() != Health::Healthy)
+        let is_down = seen.engine.is_err() || seen.has_full_etcd();
+        reports && before.health.is_some() && (is_down || before.health() != Health::Healthy)
     });
     if cluster.operation.is_none() {
         cluster_diff(view, cluster, seen, &mut observation)?;
@@ -202,7 +203,14 @@ fn cluster_diff(
                 node_diff(&nodes, records, observation);
             }
             let responded = seen.connection.is_some() && !seen.timed_out();
-            observe::after_error(cluster, error, responded)
+            let mut observed = observe::after_error(cluster, error, responded);
+            // Otherwise the polls would never try the API's new address.
+            if let Some(observed) = &mut observed
+                && let Some(provisioned) = &seen.provisioned
+            {
+                observed.api_address.clone_from(&provisioned.api_address);
+            }
+            observed
         }
         (Ok(_), None) => None,
     };

@@ -18,7 +18,13 @@ use drivers_core::{
     DesiredCluster, Engine, Error, ObservedContainer, ObservedEngine, ObservedNode, ObservedWorkload,
     Provisioned, provision::Condition,
 };
-use model::{cluster::Health, id::ClusterId};
+use model::{
+    cluster::{
+        Health,
+        finding::{Code, is_well},
+    },
+    id::ClusterId,
+};
 use raft::Reading;
 use tokio::time::timeout;
 
@@ -65,6 +71,22 @@ impl PollResult {
         ready
             && self.condition.as_ref().is_none_or(Condition::is_healthy)
             && self.engine.as_ref().is_ok_and(|engine| matches!(engine.health, None | Some(Health::Healthy)))
+    }
+
+    pub(crate) fn has_full_etcd(&self) -> bool {
+        self.condition
+            .as_ref()
+            .is_some_and(|condition| condition.findings.contains_key(Code::EtcdFull.part()))
+    }
+
+    /// Returns the parts that the engine shows as failing. The provisioner may know why.
+    pub(crate) fn symptoms(&self) -> BTreeSet<String> {
+        let Ok(engine) = &self.engine else {
+            return BTreeSet::from([Code::ApiUnavailable.part().to_owned()]);
+        };
+        let is_symptom = |part: &str| !part.starts_with("warning.") || part == Code::WritesStalled.part();
+        let failing = engine.health_reason.iter().filter(|(part, state)| is_symptom(part) && !is_well(state));
+        failing.map(|(part, _)| part.clone()).chain(unready_nodes(self).into_iter().flatten()).collect()
     }
 
     /// Returns a hash of the engine's responses; `None` if it did not respond.

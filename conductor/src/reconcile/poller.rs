@@ -6,7 +6,7 @@
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use model::{
-    cluster::{Cluster, adoption::Stage},
+    cluster::{Cluster, Status, adoption::Stage},
     id::{ClusterId, OperationId},
     operation::{Kind, Operation, Subject},
     ownership::{self, Reason},
@@ -186,6 +186,16 @@ impl Poller {
             && self.repairer.run(&self.shared, &cluster_view.desired, self.handle.epoch, &seen).await?
         {
             self.schedule.expedite();
+        }
+        // A running step does this itself. Only a provisioner with a condition has upkeep.
+        let is_between_steps = busy.is_some_and(|busy| !busy(Subject::Cluster));
+        if is_between_steps
+            && seen.condition.is_some()
+            && cluster_view.cluster.status() == Status::UpdateInProgress
+        {
+            self.repairer
+                .run_in_operation(&self.shared, &cluster_view.desired, self.handle.epoch, &seen)
+                .await?;
         }
         Ok(true)
     }

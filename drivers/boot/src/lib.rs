@@ -168,6 +168,8 @@ pub const REHEARSAL: &[&str] =
 pub const ROTATION_TRUST: &str = include_str!("rotation-trust.sh");
 /// Those of the switch to the new CA.
 pub const ROTATION_SWITCH: &str = include_str!("rotation-switch.sh");
+/// The functions that precede the steps of an errand for a running master.
+pub const ERRAND: &str = include_str!("errand.sh");
 
 /// Returns the lines of a script that write a file of the node. No line of `text` may be `END`.
 pub fn write_file(name: &str, text: &str) -> String {

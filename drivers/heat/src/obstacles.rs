@@ -70,7 +70,7 @@ fn of_group(desired: &DesiredCluster, group: &NodeGroup, reason: &str) -> Obstac
         format!(", or run `openstack coe nodegroup delete {} {name}`", desired.id)
     };
     let reason = format!("Heat cannot update the cluster because of node group {name}: {reason}{or}");
-    Obstacle { reason, reach: Reach::Workers.into(), group: Some(name.clone()), node: None }
+    Obstacle { reason, reach: Reach::Workers.into(), group: Some(name.clone()), ..Obstacle::default() }
 }
 
 /// Checks a group's image, which Glance resolves to the IDs `found`.
@@ -170,6 +170,7 @@ fn of_servers(desired: &DesiredCluster, stack: &Stack, servers: &Servers) -> Vec
                 reach: reach.into(),
                 group: Some(group.name.clone()),
                 node: Some(id),
+                ..Obstacle::default()
             });
         }
     }

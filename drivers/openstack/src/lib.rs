@@ -21,18 +21,18 @@
 //! | `boot` | a node's user data, script and files |
 //! | `owner` | one call's access to a cluster: commits, passes, and the check for outdated records |
 //! | `masters` | the replacement, removal and restore of masters |
-//! | `rotation` | the rotation of the CA |
+//! | `rotation` | the rotation of the CA, and the errands that use its channel |
 //! | `plans` | which nodes a request would change, for the API and the autoscaler |
 //! | `adopted` | clusters that Magnum has created |
 //! | `operations` | one call of an operation |
-//! | `upkeep` | the work between operations |
+//! | `upkeep` | repairs, and the causes of outages |
 //! | `trial` | the server of `jeroboam doctor --trial` |
 //! | `driver` | the traits that the conductor and the API call |
 //!
 //! # Invariants
 //! * Only the first master of a cluster in which no master has ever booted starts an empty etcd.
 //! * The port, floating IP and volume of a single master are deleted only with the cluster, or its volume by
-//!   a restore.
+//!   a restore. A floating IP that it has lost is given up on request.
 //! * A worker that has booted is removed only if the conductor names it, or its group has too many.
 //! * A node that has failed ends only the operations that wait for it.
 

@@ -46,6 +46,8 @@ impl Collection {
     pub const BALANCER_FLAVORS: Self =
         Self { target: Target::OCTAVIA, path: "/lbaas/flavors", key: "flavor" };
     pub const PROVIDERS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/providers", key: "provider" };
+    pub const MONITORS: Self =
+        Self { target: Target::OCTAVIA, path: "/lbaas/healthmonitors", key: "healthmonitor" };
     pub const POOLS: Self = Self { target: Target::OCTAVIA, path: "/lbaas/pools", key: "pool" };
 }
 

@@ -42,7 +42,7 @@ pub fn is_unfinished(cluster: &Cluster) -> bool {
 /// The spec that a change asks for.
 #[derive(Clone, PartialEq, Message)]
 pub struct Target {
-    /// Only its labels, their version and its flavors are used.
+    /// Only its labels, their origin and version, and its flavors are used.
     #[prost(message, required, tag = "1")]
     pub spec: ClusterSpec,
     /// Only its flavors are used.
@@ -67,9 +67,16 @@ impl Target {
 
     /// Edits the records of a cluster and its groups.
     pub fn apply(&self, cluster: &mut Cluster, groups: &mut [NodeGroup]) {
-        let ClusterSpec { labels, label_version, flavor_id, master_flavor_id, .. } = self.spec.clone();
-        cluster.wanted =
-            ClusterSpec { labels, label_version, flavor_id, master_flavor_id, ..cluster.wanted.clone() };
+        let ClusterSpec { labels, own_labels, label_version, flavor_id, master_flavor_id, .. } =
+            self.spec.clone();
+        cluster.wanted = ClusterSpec {
+            labels,
+            own_labels,
+            label_version,
+            flavor_id,
+            master_flavor_id,
+            ..cluster.wanted.clone()
+        };
         let ResolvedIds { flavor, master_flavor, .. } = self.resolved.clone();
         let resolved =
             ResolvedIds { flavor, master_flavor, ..cluster.resolved.as_deref().cloned().unwrap_or_default() };
@@ -80,6 +87,7 @@ impl Target {
                     node_labels,
                     node_taints,
                     labels,
+                    own_labels,
                     flavor_id,
                     resolved_flavor,
                     image_id,
@@ -90,6 +98,7 @@ impl Target {
                 if !group.is_default {
                     *group = NodeGroup {
                         labels,
+                        own_labels,
                         flavor_id,
                         resolved_flavor,
                         image_id,

@@ -4,7 +4,7 @@
 //! and the status with the operations. One log entry both accepts a change and sets `*_IN_PROGRESS`, so no
 //! member shows the old status after acceptance. Deletion is a status; the record is removed last.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use prost::Message;
 
@@ -22,10 +22,12 @@ pub(crate) mod completion;
 pub(crate) mod create;
 pub(crate) mod credentials;
 pub(crate) mod delete;
+pub mod finding;
 pub mod heal;
 pub mod master;
 pub(crate) mod observation;
 pub mod obstacle;
+pub mod own_labels;
 pub mod query;
 pub mod quorum;
 pub mod reset;
@@ -164,6 +166,16 @@ pub struct ClusterSpec {
     /// changes no cluster.
     #[prost(uint32, tag = "15")]
     pub label_version: u32,
+    /// Absent in a cluster from before version 23, until its next upgrade.
+    #[prost(message, optional, boxed, tag = "16")]
+    pub own_labels: Option<Box<own_labels::OwnLabels>>,
+}
+
+impl ClusterSpec {
+    /// Returns the labels as users see them.
+    pub fn shown_labels(&self) -> Cow<'_, BTreeMap<String, String>> {
+        own_labels::shown(&self.labels, self.own_labels.as_deref())
+    }
 }
 
 /// The observed state of a cluster.

@@ -10,7 +10,7 @@ use std::{
 
 use crate::{
     Change,
-    cluster::{Cluster, Health, Observed, heal, query},
+    cluster::{Cluster, Health, Observed, finding::is_well, heal, query},
     command::{ContainerObservation, HealthLapse, Observation},
     container::{self, Container, ContainerStatus},
     context::{CommandResult, Context},
@@ -97,7 +97,6 @@ fn store_cluster(
 
 /// Describes the first component that is not well.
 fn first_problem(context: &Context<'_>, observed: &Observed) -> Option<String> {
-    let is_well = |state: &str| matches!(state, "ok" | "True");
     let (part, state) = observed.health_reason.iter().find(|(_, state)| !is_well(state))?;
     if part.ends_with(".Ready") && context.is_open(Gate::ObservedReasons) {
         Some(format!("{part}: {state}"))

@@ -37,6 +37,12 @@ pub struct Obstacle {
     /// The backend's ID of the node whose removal or replacement clears it.
     #[prost(string, optional, tag = "4")]
     pub node: Option<String>,
+    /// Whether the restore of a snapshot clears it.
+    #[prost(bool, tag = "5")]
+    pub ends_with_restore: bool,
+    /// The [code](super::finding::Code) of the finding about it, if there is one.
+    #[prost(string, optional, tag = "6")]
+    pub code: Option<String>,
 }
 
 /// Returns the first obstacle that stops `operation`. `groups` are the cluster's node groups after it was
@@ -60,7 +66,9 @@ pub fn stopping<'o>(
         operation.kind().leads() && groups.iter().any(|group| group.name == *name && group.leaves())
     };
     let cleared = |obstacle: &Obstacle| {
-        obstacle.node.as_ref().is_some_and(removes) || obstacle.group.as_ref().is_some_and(deletes)
+        (obstacle.ends_with_restore && operation.kind() == Kind::ClusterRestore)
+            || obstacle.node.as_ref().is_some_and(removes)
+            || obstacle.group.as_ref().is_some_and(deletes)
     };
     obstacles.iter().find(|obstacle| reach >= obstacle.reach() && !cleared(obstacle))
 }

@@ -2,19 +2,19 @@
 //! by one.
 //!
 //! The cluster keeps its old template until the upgrade succeeds, and references both so that neither can be
-//! deleted. Labels inherited from the old template take the new template's values; the cluster's own labels
-//! stay, except for the version of Kubernetes.
+//! deleted. Labels inherited from the old template take the new template's values; the cluster's
+//! [own labels](super::own_labels) stay.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     catalog,
     cluster::{
-        Cluster, Status,
+        Cluster, ClusterSpec, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
         master,
+        own_labels::{self, OwnLabels},
         resize::{ensure_not_deleting, group},
-        skew::KUBE_TAG,
         update::visible,
     },
     command::ClusterUpgrade,
@@ -28,7 +28,7 @@ use crate::{
     record,
     tables::Fault,
     template::{self, Template, TemplateSpec},
-    version::Gate,
+    version::{self, Gate, OWN_LABELS},
 };
 
 /// The group that an upgrade names, and its new template and image.
@@ -168,7 +168,11 @@ fn start(
 ) -> CommandResult {
     let Target { group, template, resolved_image } = target;
     let begun = begin(context, previous, Status::UpdateInProgress, id);
-    let cluster = Cluster { next_template_id: Some(template), ..begun.clone() };
+    let mut cluster = Cluster { next_template_id: Some(template), ..begun.clone() };
+    if cluster.wanted.own_labels.is_none() && version::of(&context.meta) >= OWN_LABELS {
+        let old = template::query::by_id(context.tables, cluster.template_id)?.unwrap_or_default();
+        cluster.wanted.own_labels = Some(Box::new(OwnLabels::infer(&cluster.wanted, &old.spec)));
+    }
     record::replace(context.tables, Some(&begun), &cluster);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |other| is_target(group, other))?;
     let request = Request {
@@ -206,35 +210,39 @@ pub(super) fn commit(
             ..previous.clone()
         };
         group.resolved_image.clone_from(&operation.resolved_image);
-        relabel(&mut group.labels, &old, &new.spec, sets_version);
+        let own = cluster.wanted.own_labels.as_deref();
+        if group.is_default || own.is_none() {
+            relabel_with(&mut group.labels, own, &old, &new.spec, sets_version);
+        } else {
+            // It has inherited from the cluster, not from the template.
+            own_labels::follow_version(&mut group.labels, &new.spec);
+        }
         record::replace(context.tables, Some(previous), &group);
     }
     let mut cluster = Cluster { template_id: new.id, ..cluster };
     let masters = target.is_some_and(|target| target.is_default);
-    relabel(&mut cluster.wanted.labels, &old, &new.spec, sets_version && masters);
+    relabel(&mut cluster.wanted, &old, &new.spec, sets_version && masters);
     if masters && let Some(resolved) = &mut cluster.resolved {
         resolved.image.clone_from(&operation.resolved_image);
     }
     Ok(cluster)
 }
 
-/// Replaces the labels inherited from the old template with the new template's. With `sets_version`, the
-/// user's version of Kubernetes goes too: the nodes run the template's now, and a replaced master would
-/// refuse to boot with the earlier one.
-pub fn relabel(
+/// Gives a cluster the labels that it has after an upgrade. `sets_version` tells that the masters are
+/// upgraded.
+pub fn relabel(spec: &mut ClusterSpec, old: &TemplateSpec, new: &TemplateSpec, sets_version: bool) {
+    relabel_with(&mut spec.labels, spec.own_labels.as_deref(), old, new, sets_version);
+}
+
+fn relabel_with(
     labels: &mut BTreeMap<String, String>,
+    own: Option<&OwnLabels>,
     old: &TemplateSpec,
     new: &TemplateSpec,
     sets_version: bool,
 ) {
+    own_labels::follow_template(labels, own, old, new);
     if sets_version {
-        labels.remove(KUBE_TAG);
-    }
-    labels.retain(|key, value| old.labels.get(key) != Some(value) || new.labels.contains_key(key));
-    for (key, value) in &new.labels {
-        let own = labels.get(key).is_some_and(|present| old.labels.get(key) != Some(present));
-        if !own {
-            labels.insert(key.clone(), value.clone());
-        }
+        own_labels::follow_version(labels, new);
     }
 }

@@ -1,7 +1,7 @@
 //! Node groups: nodes of one role and flavor in a cluster. Every cluster has `default-master` and
 //! `default-worker` from its creation; clients add and delete others (`apply`).
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use prost::Message;
 
@@ -15,6 +15,7 @@ pub mod spread;
 
 use crate::{
     cluster::Status,
+    cluster::own_labels::{self, OwnLabels},
     id::{ClusterId, NodeGroupId},
     record::{Index, Record, id_serial_key},
     tables::table,
@@ -111,9 +112,17 @@ pub struct NodeGroup {
     /// another.
     #[prost(uint64, optional, tag = "250")]
     pub former_serial: Option<u64>,
+    /// Absent in a default group, and in one from before cluster version 23.
+    #[prost(message, optional, boxed, tag = "260")]
+    pub own_labels: Option<Box<OwnLabels>>,
 }
 
 impl NodeGroup {
+    /// Returns the labels as users see them.
+    pub fn shown_labels(&self) -> Cow<'_, BTreeMap<String, String>> {
+        own_labels::shown(&self.labels, self.own_labels.as_deref())
+    }
+
     /// Returns whether the group is marked for deletion, even if that has failed. Its nodes are then only
     /// removed, never changed.
     pub fn leaves(&self) -> bool {

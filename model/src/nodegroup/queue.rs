@@ -4,6 +4,11 @@
 //! Clients see the queued change at once, but the running operation must not act on it: a healing that saw a
 //! smaller size would remove nodes that the resize did not select. [`groups_in_effect`] therefore gives the
 //! owner the groups as they were before the change.
+//!
+//! Only growth need not wait, because the running operation may itself be waiting for a new node. The owner
+//! builds those nodes [early](growth), and each counts toward its group's size once it is ready.
+
+use std::collections::BTreeMap;
 
 use crate::{
     Change,
@@ -13,11 +18,13 @@ use crate::{
     },
     context::Context,
     event::EventDraft,
+    id::{NodeGroupId, OperationId},
+    node,
     nodegroup::{
         NodeGroup,
         apply::{mark_deleting, store},
         change::{GroupChange, resume_failed},
-        query, removal,
+        query, removal, sizes,
     },
     operation::{self, Operation, Rollout, State},
     record,
@@ -29,12 +36,42 @@ use crate::{
 pub fn groups_in_effect(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Vec<NodeGroup>, Fault> {
     let groups = query::of_cluster(view, cluster.id)?;
     let Some(queued) = of_cluster(view, cluster)? else { return Ok(groups) };
-    let in_effect =
-        |group: NodeGroup| match queued.group_changes.iter().find(|change| change.group == group.id) {
-            Some(change) => reverted(&group, change),
-            None => Some(group),
+    let nodes = node::query::of_cluster(view, cluster.id)?;
+    let in_effect = |group: NodeGroup| {
+        let Some(change) = queued.group_changes.iter().find(|change| change.group == group.id) else {
+            return Some(group);
         };
+        let mut before = reverted(&group, change)?;
+        if let Some(requested) = grown_size(change) {
+            before.node_count = sizes::reached(&group, &nodes, change.previous_node_count, requested);
+        }
+        Some(before)
+    };
     Ok(groups.into_iter().filter_map(in_effect).collect())
+}
+
+/// The part of a queued change that only adds nodes to existing groups.
+#[derive(Clone, Debug)]
+pub struct Growth {
+    /// The queued operation.
+    pub queued: OperationId,
+    /// The number of nodes that it adds to each group that grows.
+    pub additions: BTreeMap<NodeGroupId, u32>,
+}
+
+/// Returns the growth that waits for the cluster's running operation, if any does.
+pub fn growth(view: &(impl View + ?Sized), cluster: &Cluster) -> Result<Option<Growth>, Fault> {
+    let Some(queued) = of_cluster(view, cluster)? else { return Ok(None) };
+    let addition =
+        |change: &GroupChange| Some((change.group, grown_size(change)? - change.previous_node_count));
+    let growth =
+        Growth { queued: queued.id, additions: queued.group_changes.iter().filter_map(addition).collect() };
+    Ok(if growth.additions.is_empty() { None } else { Some(growth) })
+}
+
+fn grown_size(change: &GroupChange) -> Option<u32> {
+    let exists = change.previous_status.is_some() && !change.deletes();
+    change.node_count.filter(|count| exists && *count > change.previous_node_count)
 }
 
 /// Returns the cluster's queued operation.

@@ -36,7 +36,7 @@ pub(crate) fn settle(context: &mut Context<'_>, operation: &Operation) -> Result
 }
 
 /// Returns a size between the two. A new node counts once it is ready, and an old one until it is gone.
-fn reached(group: &NodeGroup, nodes: &[Node], previous: u32, requested: u32) -> u32 {
+pub(super) fn reached(group: &NodeGroup, nodes: &[Node], previous: u32, requested: u32) -> u32 {
     let counts =
         |node: &&Node| node.group.as_ref() == Some(&group.name) && (requested < previous || !node.not_ready);
     let count = u32::try_from(nodes.iter().filter(counts).count()).unwrap_or(u32::MAX);

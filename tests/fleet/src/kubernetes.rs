@@ -61,7 +61,11 @@ impl Etcd {
 
     fn forward_port(&self, head: Parts) -> Option<Response<Body>> {
         let members = self.members.clone();
-        let respond = move |_, _| future::ready(Ok(listener::whole("application/json", members.clone())));
+        let respond = move |head: Parts, _| {
+            let is_status = head.uri.path().ends_with("/status");
+            let body = if is_status { etcd::status(1, 1, false).to_string().into() } else { members.clone() };
+            future::ready(Ok(listener::whole("application/json", body)))
+        };
         etcd::forward_port(head, listener::in_memory(&self.tls, respond).ok()?)
     }
 }

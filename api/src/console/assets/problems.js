@@ -15,15 +15,11 @@ import { WORKLOAD_KINDS, workloadBadge } from './workloads.js';
 
 const ROWS_MAX = 50;
 const UNFOLDED_MAX = 5;
-const NAMES_MAX = 5;
-const READY = '.Ready';
+const CAUSES_MAX = 5;
 
-/**
- * @param {string[]} items
- * @param {string} separator
- */
-function firstFew(items, separator) {
-  return items.slice(0, NAMES_MAX).join(separator) + (items.length > NAMES_MAX ? ` and ${items.length - NAMES_MAX} more` : '');
+/** @param {string} text */
+function sentence(text) {
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 }
 
 /**
@@ -31,23 +27,21 @@ function firstFew(items, separator) {
  * @param {Cluster} cluster
  * @returns {Problem | null}
  */
-export function clusterProblem({ status, status_reason, health_status, health_status_reason }) {
-  const failing = Object.entries(health_status_reason ?? {}).filter(([key, value]) => !['ok', 'True'].includes(value) && !key.startsWith('warning.'));
-  const nodes = failing.filter(([key]) => key.endsWith(READY)).map(([key]) => key.slice(0, -READY.length));
-  const checks = failing.filter(([key]) => !key.endsWith(READY)).map(([key, value]) => `${key}: ${value}`);
-  const lines = [nodes.length > 0 && `${count(nodes.length, 'node')} not ready: ${firstFew(nodes, ', ')}`, firstFew(checks, '\n')].filter(Boolean);
+export function clusterProblem({ status, status_reason, health_status, findings }) {
+  const failing = (findings ?? []).filter(({ warning }) => !warning);
+  const lines = failing.slice(0, CAUSES_MAX).map(({ cause, detail }) => (detail ? `${cause}: ${detail}` : cause));
+  if (failing.length > CAUSES_MAX) lines.push(`and ${failing.length - CAUSES_MAX} more`);
   if (status.endsWith('FAILED')) {
     return { cause: [status_reason || 'The last operation failed.', ...lines].join('\n'), remedy: 'Remove the cause, then retry the operation on the cluster’s page.' };
   }
   // Nodes are expected to be absent at both ends of a cluster's life.
   if (['CREATE_IN_PROGRESS', 'DELETE_IN_PROGRESS'].includes(status)) return null;
   // An API that does not respond makes the health unknown, not unhealthy.
-  const isApiDown = failing.some(([key]) => key === 'api');
+  const isApiDown = failing.some(({ code }) => code === 'api-unavailable');
   if (health_status === 'HEALTHY' || (health_status !== 'UNHEALTHY' && !isApiDown)) return null;
-  const cause = lines.join('\n') || 'It was reported as unhealthy without a reason.';
-  if (isApiDown) return { cause, remedy: 'Check that the masters are running, and that Jeroboam can reach the cluster’s API address.' };
-  if (nodes.length > 0) return { cause, remedy: 'Check that each node’s server is running and reaches the masters. Reboot or replace a node that stays down.' };
-  return { cause, remedy: 'Repair the part that fails its check. The cluster’s events show when it began.' };
+  // Causes come before their symptoms.
+  const remedy = failing[0]?.remedy ?? 'look at the cluster’s events, which show when it began';
+  return { cause: lines.join('\n') || 'It was reported as unhealthy without a reason.', remedy: sentence(remedy) };
 }
 
 /** @param {Cluster} cluster */

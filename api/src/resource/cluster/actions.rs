@@ -241,7 +241,7 @@ fn refuse_further_masters(view: &dyn View, cluster: &Cluster, only: &Machine) ->
     if has_others && !is_down {
         let message = "an unfinished change has left further masters; first resize default-master without \
                        nodes_to_remove";
-        return Err(Error::class(Class::Conflict, message));
+        return Err(Error::class(Class::Conflict, message).coded("further-masters"));
     }
     Ok(())
 }
@@ -429,12 +429,12 @@ async fn images(
         None => None,
     };
     let from = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default().spec;
-    let mut labels = cluster.wanted.labels.clone();
+    let mut upgraded = cluster.wanted.clone();
     drop(reading);
-    cluster::upgrade::relabel(&mut labels, &from, &template.spec, true);
+    cluster::upgrade::relabel(&mut upgraded, &from, &template.spec, true);
     let subject = Subject { cluster: &cluster.wanted, template: &from };
     let candidate = admission::candidate(call, &cluster, subject);
-    lookup::in_labels(call, candidate, Setting::Label, &cluster.wanted.labels, &labels).await?;
+    lookup::in_labels(call, candidate, Setting::Label, &cluster.wanted.labels, &upgraded.labels).await?;
     // An additional group follows the masters to the very image that they run.
     let is_additional = group.is_some_and(|group| !group.is_default);
     let of_masters =

@@ -62,7 +62,8 @@ pub(crate) async fn command(
             "cluster {} cannot be changed while its status is {}",
             cluster.id,
             cluster.status().word()
-        )));
+        ))
+        .coded("cluster-not-idle"));
     }
     let groups = nodegroup::query::of_cluster(view, cluster.id)?;
     let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
@@ -191,7 +192,7 @@ async fn look_up_labels(call: &Call<'_>, before: Records<'_>, after: Records<'_>
 /// restore.
 pub(super) fn require_api(cluster: &Cluster, masters: u32) -> Result<(), Error> {
     match master::api_outage(cluster) {
-        Some(reason) if masters > 1 => Err(Error::class(Class::Conflict, reason)),
+        Some(reason) if masters > 1 => Err(Error::class(Class::Conflict, reason).coded("quorum-at-risk")),
         _ => Ok(()),
     }
 }
@@ -239,7 +240,7 @@ impl MasterChange<'_> {
         if let Objection::AlsoDead(_) = objection {
             reason.push_str(", or have the operator run `jeroboam upgrade finalize`");
         }
-        Err(Error::class(Class::Conflict, reason))
+        Err(Error::class(Class::Conflict, reason).coded("quorum-at-risk"))
     }
 }
 

@@ -3,7 +3,7 @@
 //! At version 1.1, the default, create and update return 201 and 200 with the whole bay. From 1.2 on they
 //! return 202 with its id, as for clusters.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use model::{Class, defaults};
 use schemars::JsonSchema;
@@ -119,7 +119,7 @@ pub(crate) struct BayResponse<'a> {
     master_addresses: &'a [String],
     coe_version: Option<&'a str>,
     container_version: Option<&'a str>,
-    labels: &'a BTreeMap<String, String>,
+    labels: Cow<'a, BTreeMap<String, String>>,
     docker_volume_size: Option<u32>,
     flavor_id: Option<&'a str>,
     master_flavor_id: Option<&'a str>,
@@ -149,7 +149,7 @@ impl<'a> BayResponse<'a> {
             master_addresses: &observed.master_addresses,
             coe_version: observed.coe_version.as_deref(),
             container_version: observed.container_version.as_deref(),
-            labels: &wanted.labels,
+            labels: wanted.shown_labels(),
             docker_volume_size: wanted.docker_volume_size,
             flavor_id: wanted.flavor_id.as_deref(),
             master_flavor_id: wanted.master_flavor_id.as_deref(),
@@ -256,7 +256,8 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Written<201>, Error> {
 /// Returns the immutable fields, which a patch may only set to their current value.
 fn fixed(details: &ClusterDetails) -> Object {
     let wanted = &details.cluster.wanted;
-    let labels = wanted.labels.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
+    let shown = wanted.shown_labels();
+    let labels = shown.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
     let fields = [
         ("name", Value::Text(wanted.name.clone())),
         ("baymodel_id", Value::Text(details.cluster.template_id.to_string())),

@@ -3,11 +3,13 @@
 use std::{collections::BTreeMap, sync::LazyLock};
 
 use model::{
+    cluster::own_labels,
     cluster::{
         Cluster, Health, Observed,
         change::{Target, is_unfinished},
     },
     command::HealthReport,
+    nodegroup::NodeGroup,
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -89,21 +91,31 @@ pub(super) fn node_count(fields: &mut Fields, version: Version) -> Given<u32> {
 /// How an object's labels differ from those that it inherits.
 #[derive(Serialize, JsonSchema)]
 #[schemars(description = "")]
-pub(crate) struct LabelDifferences<'a> {
-    labels_overridden: BTreeMap<&'a String, &'a String>,
-    labels_added: BTreeMap<&'a String, &'a String>,
-    labels_skipped: BTreeMap<&'a String, &'a String>,
+pub(crate) struct LabelDifferences {
+    labels_overridden: BTreeMap<String, String>,
+    labels_added: BTreeMap<String, String>,
+    labels_skipped: BTreeMap<String, String>,
 }
 
-impl<'a> LabelDifferences<'a> {
-    pub(crate) fn new(parent: &'a BTreeMap<String, String>, own: &'a BTreeMap<String, String>) -> Self {
+impl LabelDifferences {
+    pub(crate) fn new(parent: &BTreeMap<String, String>, own: &BTreeMap<String, String>) -> Self {
+        let select = |labels: &BTreeMap<String, String>, includes: &dyn Fn(&String, &String) -> bool| {
+            let selected = labels.iter().filter(|(key, value)| includes(key, value));
+            selected.map(|(key, value)| (key.clone(), value.clone())).collect()
+        };
         Self {
-            labels_overridden: parent
-                .iter()
-                .filter(|(key, value)| own.get(*key).is_some_and(|own| own != *value))
-                .collect(),
-            labels_added: own.iter().filter(|(key, _)| !parent.contains_key(*key)).collect(),
-            labels_skipped: parent.iter().filter(|(key, _)| !own.contains_key(*key)).collect(),
+            labels_overridden: select(parent, &|key, value| own.get(key).is_some_and(|own| own != value)),
+            labels_added: select(own, &|key, _| !parent.contains_key(key)),
+            labels_skipped: select(parent, &|key, _| !own.contains_key(key)),
+        }
+    }
+
+    /// A group that inherits keeps the labels that its cluster had at its creation. Later changes of the
+    /// cluster's are no differences that the group's user has asked for, though Terraform would take them so.
+    pub(crate) fn of_group(parent: &BTreeMap<String, String>, group: &NodeGroup) -> Self {
+        match &group.own_labels {
+            Some(own) if own.inherits => Self::new(parent, &own.over(parent)),
+            _ => Self::new(parent, &group.shown_labels()),
         }
     }
 }
@@ -222,7 +234,8 @@ fn read_target(
     let mut target = current.clone();
     target.spec.flavor_id = fields.optional_text("flavor_id");
     target.spec.master_flavor_id = fields.optional_text("master_flavor_id");
-    target.spec.labels = fields.dictionary("labels").or(BTreeMap::new());
+    let edited = fields.dictionary("labels").or(BTreeMap::new());
+    own_labels::edit(&mut target.spec.labels, &mut target.spec.own_labels, &edited);
     target.master_count = master_count(fields);
     let undoes = is_unfinished(&details.cluster) && IN_PLACE.into_iter().any(named);
     (target != current || undoes).then_some(target)

@@ -1,6 +1,6 @@
 //! Clusters in the current API: `/v1/clusters`.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use model::{Class, defaults};
 use schemars::JsonSchema;
@@ -61,7 +61,7 @@ pub(crate) struct ClusterRow<'a> {
     node_count: u32,
     master_count: u32,
     docker_volume_size: Option<u32>,
-    labels: &'a BTreeMap<String, String>,
+    labels: Cow<'a, BTreeMap<String, String>>,
     master_flavor_id: Option<&'a str>,
     flavor_id: Option<&'a str>,
     create_timeout: Option<u32>,
@@ -93,7 +93,7 @@ impl<'a> ClusterRow<'a> {
             node_count: details.counts.nodes,
             master_count: details.counts.masters,
             docker_volume_size: wanted.docker_volume_size,
-            labels: &wanted.labels,
+            labels: wanted.shown_labels(),
             master_flavor_id: wanted.master_flavor_id.as_deref(),
             flavor_id: wanted.flavor_id.as_deref(),
             create_timeout: wanted.create_timeout,
@@ -119,6 +119,9 @@ pub(crate) struct ClusterResponse<'a> {
     row: ClusterRow<'a>,
     status_reason: Option<&'a str>,
     health_status_reason: &'a BTreeMap<String, String>,
+    /// The entries of `health_status_reason` that are not well, causes first. Only if there are any.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    findings: Vec<super::findings::FindingResponse>,
     discovery_url: Option<&'a str>,
     api_address: Option<&'a str>,
     coe_version: Option<&'a str>,
@@ -132,7 +135,7 @@ pub(crate) struct ClusterResponse<'a> {
     floating_ip_enabled: bool,
     master_lb_enabled: bool,
     #[serde(flatten)]
-    label_differences: LabelDifferences<'a>,
+    label_differences: LabelDifferences,
     created_at: Timestamp,
     updated_at: Option<Timestamp>,
     /// Only for a cluster that Magnum has created.
@@ -154,6 +157,7 @@ impl<'a> ClusterResponse<'a> {
             row: ClusterRow::new(call, details),
             status_reason: cluster.status_reason.as_deref(),
             health_status_reason: &observed.health_reason,
+            findings: super::findings::of(observed),
             discovery_url: wanted.discovery_url.as_deref(),
             api_address: observed.api_address.as_deref(),
             coe_version: observed.coe_version.as_deref(),
@@ -166,7 +170,7 @@ impl<'a> ClusterResponse<'a> {
             fixed_subnet: wanted.fixed_subnet.as_deref(),
             floating_ip_enabled: wanted.floating_ip_enabled,
             master_lb_enabled: wanted.master_lb_enabled,
-            label_differences: LabelDifferences::new(&details.inherited, &wanted.labels),
+            label_differences: LabelDifferences::new(&details.inherited, &wanted.shown_labels()),
             created_at: Timestamp(cluster.created_ms),
             updated_at: cluster.updated_ms.map(Timestamp),
             adoption: super::adoption::Origin::of(cluster),
@@ -264,7 +268,8 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
 fn fixed(details: &ClusterDetails) -> Object {
     let wanted = &details.cluster.wanted;
     let text = |text: &Option<String>| Value::text(text.as_deref());
-    let labels = wanted.labels.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
+    let shown = wanted.shown_labels();
+    let labels = shown.iter().map(|(key, value)| (key.clone(), Value::Text(value.clone()))).collect();
     let fields = [
         ("name", Value::Text(wanted.name.clone())),
         ("cluster_template_id", Value::Text(details.cluster.template_id.to_string())),

@@ -1,6 +1,7 @@
 //! Clusters. The current and the classic API show the same records.
 
 pub(crate) mod actions;
+pub(crate) mod address;
 pub(crate) mod admission;
 pub(crate) mod adoption;
 pub(crate) mod bulk_delete;
@@ -13,6 +14,7 @@ pub(crate) mod details;
 pub(crate) mod driver;
 pub(crate) mod events;
 mod filter;
+mod findings;
 pub(crate) mod import;
 pub(crate) mod nominal;
 pub(crate) mod obstacles;

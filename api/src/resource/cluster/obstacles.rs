@@ -52,7 +52,10 @@ pub(crate) async fn check(
     let response = call.app.handle.call(owner, method::OBSTACLES, request.into(), halfway).await;
     let found = response.ok().and_then(|response| Obstacles::decode(response).ok()).unwrap_or_default();
     match obstacle::stopping(&found.obstacles, &operation, &groups) {
-        Some(obstacle) => Err(Error::class(Class::Conflict, obstacle.reason.clone())),
+        Some(obstacle) => {
+            let code = obstacle.code.as_deref().unwrap_or("obstacle");
+            Err(Error::class(Class::Conflict, obstacle.reason.clone()).coded(code))
+        }
         None => Ok(()),
     }
 }

@@ -4,6 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use model::{
     Class, Command, Ident, NamePage, Page, Scope, View,
+    cluster::own_labels::OwnLabels,
     cluster::{Cluster, ClusterSpec, change::Target, query, resolved::ResolvedIds},
     command::{ClusterCreate, ClusterDelete, ClusterUpdate},
     defaults,
@@ -11,6 +12,7 @@ use model::{
     id::{ClusterId, NodeGroupId, OperationId},
     nodegroup, operation,
     template::{self, Template},
+    version::OWN_LABELS,
 };
 use raft::{Reading, handle::SharedView};
 
@@ -240,6 +242,9 @@ fn compose_create(
     let master_count = request.master_count;
     let spec_version = driver::spec_version(call, view, &driver)?;
     let mut spec = inherit(call, request, &template, spec_version);
+    if model::meta::cluster_version(view)? < OWN_LABELS {
+        spec.own_labels = None;
+    }
     if matches!(template.spec.coe.as_str(), "swarm" | "swarm-mode") {
         let version = model::meta::cluster_version(view)?;
         if version >= model::version::CONTAINER_NETWORKS {
@@ -295,14 +300,13 @@ fn inherit(call: &Call<'_>, request: CreateRequest, template: &Template, version
     let rng = &call.app.handle.platform().rng;
     let name =
         if request.name.is_empty() { defaults::name(rng.number(), rng.number(), NOUN) } else { request.name };
-    let inherits_labels = request.merge_labels || request.labels.is_empty();
-    let mut labels = if inherits_labels { parent.labels.clone() } else { BTreeMap::new() };
-    labels.extend(request.labels);
+    let own_labels = OwnLabels::new(request.labels, request.merge_labels);
     ClusterSpec {
         name,
         keypair: request.keypair.or_else(|| parent.keypair_id.clone()),
         docker_volume_size: request.docker_volume_size.or(parent.docker_volume_size),
-        labels,
+        labels: own_labels.over(&parent.labels),
+        own_labels: Some(Box::new(own_labels)),
         flavor_id: request.flavor_id.or_else(|| parent.flavor_id.clone()),
         master_flavor_id: request.master_flavor_id.or_else(|| parent.master_flavor_id.clone()),
         create_timeout: request.create_timeout,

@@ -87,7 +87,7 @@ impl Preview {
         let template = spec(started.template.unwrap_or(cluster.template_id))?;
         let old_template = spec(cluster.template_id)?;
         let mut after = cluster.clone();
-        relabel(&mut after.wanted.labels, &old_template, &template, false);
+        relabel(&mut after.wanted, &old_template, &template, false);
         let snapshot = match started.snapshot {
             Some(id) => snapshot::by_id(state, cluster.id, id)?,
             None => None,

@@ -48,12 +48,12 @@ pub(super) struct NewNodes<'a> {
 impl NewNodes<'_> {
     pub(super) fn check(&self, version: KubeVersion) -> Result<(), String> {
         let present = &self.cluster.wanted.labels;
-        let mut labels = present.clone();
+        let mut upgraded = self.cluster.wanted.clone();
         if self.follow_labels {
-            relabel(&mut labels, self.from, self.to, true);
+            relabel(&mut upgraded, self.from, self.to, true);
         }
         let is_own = |name| present.get(name).is_some_and(|value| self.from.labels.get(name) != Some(value));
-        describe(&labels::removed_flags(&labels, self.components, version), |flag| {
+        describe(&labels::removed_flags(&upgraded.labels, self.components, version), |flag| {
             if !self.follow_labels {
                 "this cluster's driver cannot change the label, so create a new cluster"
             } else if is_own(flag.label) {

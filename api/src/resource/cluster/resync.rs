@@ -51,7 +51,8 @@ pub(crate) async fn resync(call: &Call<'_>) -> Result<Reply<Resynced>, Error> {
         return Err(Error::class(
             Class::Conflict,
             "the cluster has an operation in progress; wait for it, or cancel it",
-        ));
+        )
+        .coded("cluster-not-idle"));
     }
     let expected_revision = call.bound_revision(cluster.revision)?;
     let owner = ownership::query::of(&*reading.view, cluster.id)?.and_then(|row| row.owner());

@@ -1,6 +1,6 @@
 //! Request and response formats of node groups.
 
-use std::collections::BTreeMap;
+use std::{borrow::Cow, collections::BTreeMap};
 
 use model::nodegroup::{NodeGroup, ROLE_MASTER, ROLE_WORKER, Taint};
 use schemars::JsonSchema;
@@ -73,7 +73,7 @@ pub(crate) struct NodeGroupResponse<'a> {
     cluster_id: Uuid,
     project_id: &'a str,
     docker_volume_size: Option<u32>,
-    labels: &'a BTreeMap<String, String>,
+    labels: Cow<'a, BTreeMap<String, String>>,
     links: Links<'a>,
     flavor_id: Option<&'a str>,
     image_id: Option<&'a str>,
@@ -89,7 +89,7 @@ pub(crate) struct NodeGroupResponse<'a> {
     version: Option<&'a str>,
     merge_labels: bool,
     #[serde(flatten)]
-    label_differences: LabelDifferences<'a>,
+    label_differences: LabelDifferences,
     node_labels: &'a BTreeMap<String, String>,
     node_taints: Vec<TaintResponse<'a>>,
     created_at: Timestamp,
@@ -106,7 +106,7 @@ impl<'a> NodeGroupResponse<'a> {
             cluster_id: group.cluster.uuid(),
             project_id,
             docker_volume_size: group.docker_volume_size,
-            labels: &group.labels,
+            labels: group.shown_labels(),
             links,
             flavor_id: group.flavor_id.as_deref(),
             image_id: group.image_id.as_deref(),
@@ -121,7 +121,7 @@ impl<'a> NodeGroupResponse<'a> {
             status_reason: group.status_reason.as_deref(),
             version: None,
             merge_labels: false,
-            label_differences: LabelDifferences::new(inherited, &group.labels),
+            label_differences: LabelDifferences::of_group(inherited, group),
             node_labels: &group.node_labels,
             node_taints: group.node_taints.iter().map(TaintResponse::from).collect(),
             created_at: Timestamp(group.created_ms),
@@ -277,7 +277,7 @@ fn document(group: &NodeGroup) -> Object {
         ("max_node_count", Value::number(group.max_node_count)),
         ("flavor_id", Value::text(group.flavor_id.as_deref())),
         ("image_id", Value::text(group.image_id.as_deref())),
-        ("labels", map(&group.labels)),
+        ("labels", map(&group.shown_labels())),
         ("node_labels", map(&group.node_labels)),
         ("node_taints", node_metadata::document(&group.node_taints)),
     ];

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use model::{
     Class, Command, Fault, Page, Scope, View,
+    cluster::own_labels::{self, OwnLabels},
     cluster::{self, Cluster, Status, adoption::Need, change::Target},
     command::{NodeGroupCreate, NodeGroupDelete, NodeGroupUpdate},
     driver::{Setting, Subject},
@@ -11,6 +12,7 @@ use model::{
     node,
     nodegroup::{NodeGroup, Taint, query},
     template,
+    version::OWN_LABELS,
 };
 use uuid::Uuid;
 
@@ -231,8 +233,9 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     request.node_metadata.validate(false)?;
     let template = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default();
     admission::growth(call, &*reading.view, &cluster, 0, request.node_count)?;
+    let records_origin = model::meta::cluster_version(&*reading.view)? >= OWN_LABELS;
     drop(reading);
-    let labels = merge_labels(&cluster.wanted.labels, request.labels, request.merge_labels);
+    let own_labels = OwnLabels::new(request.labels, request.merge_labels);
     let mut group = NodeGroup {
         id: NodeGroupId::new(call.uuid()),
         cluster: cluster.id,
@@ -244,7 +247,8 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
         flavor_id: request.flavor_id.clone().or_else(|| cluster.wanted.flavor_id.clone()),
         image_id: request.image_id.clone().or_else(|| Some(template.spec.image_id.clone())),
         docker_volume_size: request.docker_volume_size,
-        labels,
+        labels: own_labels.over(&cluster.wanted.labels),
+        own_labels: records_origin.then(|| Box::new(own_labels)),
         node_labels: request.node_metadata.labels,
         node_taints: request.node_metadata.taints,
         ..NodeGroup::default()
@@ -298,20 +302,6 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
     read_back(call, &applied, details).await
 }
 
-/// Returns a group's labels: `own`, or `own` over the cluster's if `merge` is set or `own` is empty.
-fn merge_labels(
-    parent: &BTreeMap<String, String>,
-    own: BTreeMap<String, String>,
-    merge: bool,
-) -> BTreeMap<String, String> {
-    if own.is_empty() || merge {
-        let mut labels = parent.clone();
-        labels.extend(own);
-        return labels;
-    }
-    own
-}
-
 /// Updates a group. `change` applies the patch to the current record, and runs again after a concurrent
 /// write.
 pub(super) async fn update(
@@ -355,7 +345,8 @@ async fn update_command(
         node_taints: node_metadata.taints,
         ..previous.clone()
     };
-    let group = NodeGroup { flavor_id, image_id, labels, ..relabeled.clone() };
+    let mut group = NodeGroup { flavor_id, image_id, ..relabeled.clone() };
+    own_labels::edit(&mut group.labels, &mut group.own_labels, &labels);
     // After a failure, naming a field with its stored value undoes the failed change.
     let is_unfinished = previous.status() == Status::UpdateFailed || cluster::change::has_diverged(cluster);
     let replaces_nodes = group != *previous || (names_settings && is_unfinished);

@@ -25,7 +25,7 @@ const ALLOWED_HEADERS: [HeaderName; 11] = [
     HeaderName::from_static("traceparent"),
 ];
 
-const EXPOSED_HEADERS: [HeaderName; 12] = [
+const EXPOSED_HEADERS: [HeaderName; 13] = [
     header::ETAG,
     header::LOCATION,
     header::RETRY_AFTER,
@@ -37,6 +37,7 @@ const EXPOSED_HEADERS: [HeaderName; 12] = [
     HeaderName::from_static("jeroboam-age-ms"),
     HeaderName::from_static("jeroboam-replayed"),
     HeaderName::from_static("jeroboam-error"),
+    HeaderName::from_static("jeroboam-code"),
     HeaderName::from_static("jeroboam-warning"),
 ];
 

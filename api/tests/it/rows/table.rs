@@ -895,6 +895,11 @@ pub(super) const ROWS: &[Row] = &[
         &["maintenance::snapshots_are_requested_listed_and_deleted"],
     ),
     held(
+        "J-ADDRESS-01",
+        &[("POST", "/v1/clusters/{cluster}/actions/renew-address")],
+        &["maintenance::an_address_is_renewed_only_for_its_project_and_by_a_driver_that_can"],
+    ),
+    held(
         "J-ACCESS-01",
         &[("POST", "/v1/clusters/{cluster}/credentials")],
         &["maintenance::a_credential_is_short_lived_and_audited"],

@@ -19,12 +19,7 @@ use crate::{cluster::job::Job, shared::Shared};
 /// pods then start minutes later.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The behaviour of a wait while the cluster's API is unavailable.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum OnOutage {
-    Wait,
-    Repair,
-}
+const UNAVAILABLE: &str = "the cluster's API is unavailable";
 
 /// Connects to the cluster's recorded endpoint, which a change of nodes does not move.
 pub(super) async fn connect(
@@ -61,7 +56,7 @@ pub(super) async fn tidy(
 }
 
 fn unavailable(error: &Error) -> String {
-    format!("the cluster's API is unavailable: {error}")
+    format!("{UNAVAILABLE}: {error}")
 }
 
 impl NodeChange<'_> {
@@ -78,7 +73,6 @@ impl NodeChange<'_> {
     async fn await_no(
         &mut self,
         goal: String,
-        on_outage: OnOutage,
         problem: impl Fn(&NodeReport) -> Option<String>,
     ) -> Result<NodeReport, Error> {
         let wait = Wait::for_readiness(self.desired, goal);
@@ -88,10 +82,6 @@ impl NodeChange<'_> {
                     None => return Ok(report),
                     Some(reason) => reason,
                 },
-                Err(reason) if on_outage == OnOutage::Repair => {
-                    self.repair_access().await?;
-                    reason
-                }
                 Err(reason) => reason,
             };
             self.wait(&wait, &reason).await?;
@@ -100,18 +90,7 @@ impl NodeChange<'_> {
 
     /// Waits until the engine responds.
     pub(super) async fn await_report(&mut self) -> Result<NodeReport, Error> {
-        self.await_no("the cluster's API to respond".to_owned(), OnOutage::Wait, |_| None).await
-    }
-
-    /// Drift, such as a deleted rule, may hide the API, and upkeep rests during an operation.
-    async fn repair_access(&mut self) -> Result<(), Error> {
-        self.pacer.renew().await?;
-        if let Some(upkeep) = self.provisioner.upkeep()
-            && let Err(error) = upkeep.repair_access(self.mark.epoch, self.desired).await
-        {
-            tracing::debug!(cluster = %self.desired.id, %error, "failed to check the cloud for drift");
-        }
-        Ok(())
+        self.await_no("the cluster's API to respond".to_owned(), |_| None).await
     }
 
     /// Waits until the API is ready, and the masters outside the batch suffice for it.
@@ -132,7 +111,7 @@ impl NodeChange<'_> {
             survey::api_problem(report)
                 .or_else(|| survey::masters_problem(listed, batch, report, removes_dead))
         };
-        self.await_no(goal, OnOutage::Repair, problem).await.map(drop)
+        self.await_no(goal, problem).await.map(drop)
     }
 
     async fn cluster_version(&self) -> Result<u32, Error> {
@@ -150,7 +129,7 @@ impl NodeChange<'_> {
             let problem = |report: &NodeReport| {
                 survey::not_up(listed, nodes, report, true).or_else(|| survey::not_initialized(nodes, report))
             };
-            self.await_no(ready_goal(nodes), OnOutage::Wait, problem).await?;
+            self.await_no(ready_goal(nodes), problem).await?;
         }
         Ok(())
     }
@@ -268,6 +247,7 @@ impl NodeChange<'_> {
     async fn wait(&mut self, wait: &Wait, reason: &str) -> Result<(), Error> {
         let pause = wait.next_pause(self.shared, self.mark.operation, reason).await?;
         self.pacer.report(&format!("waiting for {}: {reason}", wait.goal)).await;
+        self.take_care(reason.starts_with(UNAVAILABLE)).await?;
         self.pacer.pause(pause).await
     }
 }

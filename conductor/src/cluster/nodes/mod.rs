@@ -19,12 +19,15 @@ use std::{future::Future, time::Duration};
 
 use drivers_core::{
     DesiredCluster, Ending, Error, Mark, NodeEdit, ObservedNode, Phase, Progress, Provisioner,
+    provision::Roll,
 };
 use model::{node::Node, operation::Machine, template::TemplateSpec};
+use tokio::time::Instant;
 
 use crate::{
     cluster::{
         act::provisioned_effect,
+        care,
         decide::{CHANGE, CHANGE_NODES, REMOVE_NODES, REPLACE_NODE, RESTORE, UPDATE, UPGRADE, UPGRADE_NODES},
         job::Job,
         observe,
@@ -35,6 +38,14 @@ use crate::{
 
 /// The shortest pause before a busy provisioner is asked again.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
+
+/// The times between two repairs during a wait: while the API is down, and otherwise.
+const URGENT_CARE: Duration = Duration::from_secs(8);
+const ROUTINE_CARE: Duration = Duration::from_secs(60);
+/// The first comes sooner, because a new node fails if it lacks something for long.
+const FIRST_CARE: Duration = Duration::from_secs(20);
+/// The time between two steps toward the nodes of a queued resize.
+const GROWTH_POLL: Duration = Duration::from_secs(3);
 
 /// The time that workloads evicted from the only master, such as the cluster's DNS, get to start elsewhere.
 /// Without an API they could not.
@@ -56,6 +67,10 @@ pub(crate) struct NodeChange<'a> {
     pacer: Pacer<'a>,
     /// Whether the engine drains its nodes.
     drains: bool,
+    /// The times of the attempt's last repair and of its last look at a queued resize, or else of its start.
+    repaired: Instant,
+    grown: Instant,
+    routine_care: Duration,
 }
 
 /// Runs a step for which [`changes_nodes`] holds, until it has finished.
@@ -68,7 +83,22 @@ pub(crate) async fn run(
 ) -> Result<Effect, Error> {
     let provisioner = shared.registry.provisioner(desired)?;
     let drains = engine::drains(shared, desired, job).await;
-    let mut change = NodeChange { shared, provisioner: &*provisioner, mark, desired, job, pacer, drains };
+    let now = Instant::now();
+    let mut change = NodeChange {
+        shared,
+        provisioner: &*provisioner,
+        mark,
+        desired,
+        job,
+        pacer,
+        drains,
+        repaired: now,
+        grown: now,
+        routine_care: FIRST_CARE,
+    };
+    if [UPGRADE_NODES, CHANGE_NODES].contains(&step) {
+        change.check_roll().await?;
+    }
     match step {
         REMOVE_NODES => change.remove(&job.batch).await?,
         REPLACE_NODE => change.replace().await?,
@@ -260,6 +290,39 @@ impl<'a> NodeChange<'a> {
                 Progress::Working { poll_after } => self.pacer.called(Some(poll_after)).await?,
             }
             self.follow().await;
+            self.take_care(false).await?;
+        }
+    }
+
+    /// Does the work that [an operation must not keep out](care), if that is due.
+    async fn take_care(&mut self, is_api_down: bool) -> Result<(), Error> {
+        let interval = if is_api_down { URGENT_CARE } else { self.routine_care };
+        if self.repaired.elapsed() >= interval {
+            self.pacer.renew().await?;
+            care::repair(self.shared, self.mark.epoch, self.desired).await;
+            self.repaired = Instant::now();
+            self.routine_care = ROUTINE_CARE;
+        }
+        if self.grown.elapsed() >= GROWTH_POLL {
+            self.pacer.renew().await?;
+            care::grow(self.shared, self.mark.epoch, self.desired).await;
+            self.grown = Instant::now();
+        }
+        Ok(())
+    }
+
+    /// Before the first of several batches, asks the provisioner whether all can succeed.
+    async fn check_roll(&self) -> Result<(), Error> {
+        let job = self.job;
+        if !job.is_first_batch || job.waiting.is_empty() {
+            return Ok(());
+        }
+        let nodes = [job.batch.as_slice(), &job.waiting].concat();
+        let roll = Roll { nodes: &nodes, batch_max: job.batch_max, to: job.to.as_ref() };
+        match self.provisioner.require_nodes(self.desired)?.check_roll(self.mark, self.desired, roll).await {
+            // A read that has timed out leaves no call in doubt.
+            Err(Error::Timeout(reason)) => Err(Error::Broken(reason)),
+            checked => checked,
         }
     }
 

@@ -29,7 +29,7 @@ use async_trait::async_trait;
 use model::{cluster::obstacle::Obstacle, id::OperationId, operation::Kind};
 
 pub use self::{
-    nodes::{Ending, NodeEdit, Nodes},
+    nodes::{EarlyGrowth, Ending, NodeEdit, Nodes, Roll},
     optional::{Condition, Credentials, Snapshots, Upkeep, Volumes},
 };
 use crate::{DesiredCluster, Error, Mark, ObservedNode, Provisioned, TaggedResource, engine::JoinToken};

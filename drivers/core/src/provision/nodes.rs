@@ -6,8 +6,12 @@
 //!   must therefore change no later than its server is rebuilt, or soon after it is deleted. An upgrade must
 //!   leave a node alone that already has the template's image.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use model::{
+    id::{NodeGroupId, OperationId},
+    operation::Machine,
     peer::join::{JoinRequest, JoinResponse},
     template::TemplateSpec,
 };
@@ -36,12 +40,55 @@ pub enum NodeEdit<'a> {
     Retire(&'a [String]),
 }
 
+/// All the nodes that an upgrade or a change is going to replace.
+#[derive(Clone, Copy, Debug)]
+pub struct Roll<'a> {
+    /// In their order.
+    pub nodes: &'a [Machine],
+    /// The most workers in a batch.
+    pub batch_max: usize,
+    /// The template of an upgrade.
+    pub to: Option<&'a TemplateSpec>,
+}
+
+/// The nodes that a queued operation adds.
+#[derive(Clone, Copy, Debug)]
+pub struct EarlyGrowth<'a> {
+    /// The operation that runs.
+    pub running: OperationId,
+    /// The one that waits for it.
+    pub queued: OperationId,
+    /// The number of nodes that it adds to each group that grows.
+    pub additions: &'a BTreeMap<NodeGroupId, u32>,
+}
+
 /// Lists and changes single nodes.
 #[async_trait]
 pub trait Nodes: Sync {
     /// Lists the nodes with their groups, ordered by name. `None` means that this cluster has no groups, and
     /// the engine's node list applies. Timeout: [`limit::LOOK`](crate::limit::LOOK).
     async fn list(&self, cluster: &DesiredCluster) -> Result<Option<Vec<ObservedNode>>, Error>;
+
+    /// Fails before the first batch if the backend can tell that a later one would fail.
+    async fn check_roll(
+        &self,
+        _mark: &Mark,
+        _cluster: &DesiredCluster,
+        _roll: Roll<'_>,
+    ) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// Takes a step toward the sizes of a queued operation, while another one runs. [`Self::list`] has such a
+    /// node only once it has booted.
+    async fn grow_early(
+        &self,
+        _epoch: u64,
+        _cluster: &DesiredCluster,
+        _growth: EarlyGrowth<'_>,
+    ) -> Result<(), Error> {
+        Ok(())
+    }
 
     /// Makes an edit. In a change, `cluster` is its target.
     async fn edit(

@@ -100,10 +100,16 @@ pub trait Upkeep: Sync {
     /// [`limit::PROVISION`](crate::limit::PROVISION).
     async fn repair(&self, epoch: u64, cluster: &DesiredCluster) -> Result<Vec<String>, Error>;
 
-    /// Repairs drift that may hide the cluster's API from a waiting operation, and does not begin that
-    /// operation. It may be called at every poll. Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
-    async fn repair_access(&self, _epoch: u64, _cluster: &DesiredCluster) -> Result<(), Error> {
+    /// The part of [`Self::repair`] that an operation may be waiting for. It does not begin that operation.
+    /// Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
+    async fn repair_in_operation(&self, _epoch: u64, _cluster: &DesiredCluster) -> Result<(), Error> {
         Ok(())
+    }
+
+    /// Records that the cluster is to get a new address for its API, which [`Self::repair`] then gives it.
+    /// Fails unless it has lost the old one. Timeout: [`limit::PROVISION`](crate::limit::PROVISION).
+    async fn renew_address(&self, _epoch: u64, cluster: &DesiredCluster) -> Result<(), Error> {
+        Err(cluster.unsupported("renew a cluster's address"))
     }
 
     /// Returns the provisioner's part of the cluster's health, without a call to the backend. `epoch` is set
@@ -124,6 +130,8 @@ pub trait Upkeep: Sync {
 pub struct Condition {
     /// Entries for the cluster's health. Each makes it unhealthy, unless its key starts with `warning.`.
     pub findings: BTreeMap<String, String>,
+    /// Further entries that can explain why the engine or a node is down, and mean nothing otherwise.
+    pub causes: BTreeMap<String, String>,
     /// Changes whenever the nodes may have.
     pub revision: u64,
     /// Whether [`Upkeep::repair`] has work that should not wait.

@@ -42,6 +42,7 @@ pub struct Client {
     access: Access,
     cached: Mutex<Option<kube::Client>>,
     tunnel: Option<Tunnel>,
+    server_name: Option<String>,
 }
 
 /// A request body.
@@ -83,13 +84,25 @@ impl Client {
         {
             return Err(refused());
         }
-        Ok(Self { address: address.to_owned(), uri, access, cached: Mutex::new(None), tunnel: None })
+        Ok(Self {
+            address: address.to_owned(),
+            uri,
+            access,
+            cached: Mutex::new(None),
+            tunnel: None,
+            server_name: None,
+        })
     }
 
     /// Makes it connect through `tunnel`, if there is one. The address then only names the server in its
     /// certificate.
     pub fn through(self, tunnel: Option<Tunnel>) -> Self {
         Self { tunnel, ..self }
+    }
+
+    /// Makes it expect this name in the server's certificate, if there is one, instead of the address.
+    pub fn verifying(self, server_name: Option<String>) -> Self {
+        Self { server_name, ..self }
     }
 
     /// Returns the address as configured.
@@ -134,6 +147,7 @@ impl Client {
 
     fn config(&self) -> Result<Config, Error> {
         let mut config = Config::new(self.uri.clone());
+        config.tls_server_name.clone_from(&self.server_name);
         config.auth_info = auth_info(&self.access.identity)?;
         if let Some(authority) = &self.access.authority {
             let certificates: Result<Vec<_>, _> =

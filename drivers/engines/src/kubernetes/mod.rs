@@ -50,7 +50,7 @@ pub mod pod_security;
 pub mod policy;
 mod schema;
 mod session;
-mod system;
+pub mod system;
 mod transport;
 mod watch;
 

@@ -1,10 +1,11 @@
 //! The health of the parts that kubeadm installs: DNS, kube-proxy and the control plane. It causes no
 //! healing.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use drivers_core::{ObservedEngine, untrusted::select::Fields};
-use model::cluster::Health;
+use jiff::{SignedDuration, Timestamp};
+use model::cluster::{Health, finding::Code};
 use serde_json::Value;
 
 use super::{
@@ -20,11 +21,17 @@ const DNS: &str = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslic
                    io%2Fservice-name%3Dkube-dns&";
 const PROXY: &str = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
 const STATIC_PODS: &str = "/api/v1/namespaces/kube-system/pods?labelSelector=tier%3Dcontrol-plane&";
+const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager";
+/// Longer than a change of the Lease's holder takes.
+const STALE_LEASE: SignedDuration = SignedDuration::from_secs(30);
+/// Longer than the 2 s between its renewals.
+const RENEWAL_PERIOD: Duration = Duration::from_secs(3);
 const PROGRAMS: [&str; 3] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler"];
 
 /// The state of those parts.
 pub(super) struct System {
     has_dns: bool,
+    have_writes_stalled: bool,
     /// A pod network may stand in for kube-proxy, so a cluster without it lacks no pod.
     missing_proxies: u64,
     control_plane: ControlPlane,
@@ -55,20 +62,46 @@ impl ControlPlane {
     }
 }
 
+/// Returns whether the Service `kube-dns` has a ready endpoint.
+pub async fn has_dns(client: &Client) -> Result<bool, CallError> {
+    let serves = |object: &Value| {
+        let slice: EndpointSlice = lenient::read(object);
+        // Kubernetes asks clients to take an unknown readiness as ready.
+        let is_ready = slice.endpoints.iter().any(|endpoint| endpoint.conditions.ready != Some(false));
+        is_ready.then_some(())
+    };
+    let serving =
+        list_all(client, DNS, Fields::new(&[&["endpoints", "conditions", "ready"]]), serves).await?;
+    Ok(!serving.is_empty())
+}
+
+/// Returns whether the controller manager has stopped renewing its Lease. That is the only sign of a full etcd
+/// that a read gives: the API stays ready, and no status changes any more.
+pub async fn have_writes_stalled(client: &Client) -> Result<bool, CallError> {
+    let renewed = async || {
+        let lease = find(client, LEASE, Fields::new(&[&["spec", "renewTime"]])).await?.unwrap_or_default();
+        Ok::<_, CallError>(
+            lease["spec"]["renewTime"].as_str().and_then(|time| time.parse::<Timestamp>().ok()),
+        )
+    };
+    let Some(first) = renewed().await? else { return Ok(false) };
+    if Timestamp::now().duration_since(first) < STALE_LEASE {
+        return Ok(false);
+    }
+    // The masters' clock may only be behind ours.
+    tokio::time::sleep(RENEWAL_PERIOD).await;
+    Ok(renewed().await? == Some(first))
+}
+
 impl System {
     pub(super) async fn read(client: &Client) -> Result<Self, CallError> {
-        let serves = |object: &Value| {
-            let slice: EndpointSlice = lenient::read(object);
-            // Kubernetes asks clients to take an unknown readiness as ready.
-            let is_ready = slice.endpoints.iter().any(|endpoint| endpoint.conditions.ready != Some(false));
-            is_ready.then_some(())
-        };
-        let dns = list_all(client, DNS, Fields::new(&[&["endpoints", "conditions", "ready"]]), serves);
         let proxy = find(client, PROXY, Fields::new(&[&["status", "desiredNumberScheduled", "numberReady"]]));
-        let (dns, proxy, control_plane) = tokio::join!(dns, proxy, ControlPlane::read(client));
+        let (dns, proxy, control_plane, stalled) =
+            tokio::join!(has_dns(client), proxy, ControlPlane::read(client), have_writes_stalled(client));
         let DaemonSet { status: proxies } = lenient::read(&proxy?.unwrap_or_default());
         Ok(Self {
-            has_dns: !dns?.is_empty(),
+            has_dns: dns?,
+            have_writes_stalled: stalled?,
             missing_proxies: proxies.desired_number_scheduled.saturating_sub(proxies.number_ready),
             control_plane: control_plane?,
         })
@@ -112,6 +145,10 @@ impl System {
             );
             observed.health_reason.insert("warning.masters".to_owned(), warning);
         }
+        if self.have_writes_stalled {
+            let warning = Code::WritesStalled.text("the controller manager no longer renews its Lease");
+            observed.health_reason.insert(Code::WritesStalled.part().to_owned(), warning);
+        }
         for (part, failure) in failures {
             observed.health_reason.insert(part.to_owned(), failure);
             observed.health = Some(Health::Unhealthy);
@@ -128,8 +165,12 @@ mod tests {
     #[test]
     fn a_master_without_its_label_is_only_a_warning() {
         let pods = PROGRAMS.iter().chain(&["etcd"]).map(|program| (format!("{program}-master-000000"), true));
-        let system =
-            System { has_dns: true, missing_proxies: 0, control_plane: ControlPlane(pods.collect()) };
+        let system = System {
+            has_dns: true,
+            have_writes_stalled: false,
+            missing_proxies: 0,
+            control_plane: ControlPlane(pods.collect()),
+        };
         for master in [true, false] {
             let node = |name: &str, master| ObservedNode {
                 name: name.to_owned(),

@@ -5,7 +5,7 @@ use std::{io, time::Duration};
 
 use drivers_core::tunnel::{Stream, Tunnel};
 use http::Uri;
-use hyper_rustls::HttpsConnectorBuilder;
+use hyper_rustls::{FixedServerNameResolver, HttpsConnectorBuilder};
 use hyper_util::{
     client::legacy::{self, connect::HttpConnector},
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -48,7 +48,11 @@ pub(super) fn client(
     tls.resumption = Resumption::disabled();
     let limit = if tunnel.is_some() { CONNECT_TUNNEL } else { CONNECT };
     let dial = service_fn(move |uri| Box::pin(dial(uri, tunnel.clone())));
-    let https = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
+    let mut https = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
+    if let Some(name) = config.tls_server_name.clone().and_then(|name| name.try_into().ok()) {
+        https = https.with_server_name_resolver(FixedServerNameResolver::new(name));
+    }
+    let https = https.enable_http1();
     let https = match sharing {
         Sharing::Multiplexed => https.enable_http2().wrap_connector(dial),
         Sharing::Exclusive => https.wrap_connector(dial),

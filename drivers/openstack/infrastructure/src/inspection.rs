@@ -1,14 +1,15 @@
-//! The state of an idle cluster's resources, for its health. Pure.
+//! The state of a cluster's resources, for its health. Pure.
 
 use std::collections::BTreeMap;
 
 use crate::{
+    diagnosis::{self, Cause},
     gate::{self, Objection},
     ledger::Ledger,
     observation::{Observation, Presence},
     report::Problem,
     role::Role,
-    spec::{NodeId, Spec},
+    spec::{NodeId, Spec, Tier},
 };
 
 /// The result of [`Reconciler::repair`](crate::Reconciler::repair).
@@ -28,6 +29,8 @@ pub struct Inspection {
     pub api_port_without_address: Option<String>,
     /// The largest set of masters on one host, if it has several.
     pub on_one_host: Vec<NodeId>,
+    /// The states that can explain an outage.
+    pub causes: Vec<Cause>,
 }
 
 impl Inspection {
@@ -39,7 +42,10 @@ impl Inspection {
             };
             spec.wants(role) && is_gone
         };
-        let mut missing = vec![spec.api_role(), Role::Ipv6Subnet];
+        let mut missing = vec![spec.api_role(), Role::Ipv6Subnet, Role::Router];
+        if spec.has_all_rules() {
+            missing.extend([Tier::Masters, Tier::Workers].map(Role::SecurityGroup));
+        }
         missing.retain(lacks);
         let objection = gate::check_balancer(spec, ledger, observation, spec.pool_masters()).err();
         Self {
@@ -49,6 +55,7 @@ impl Inspection {
             api_port_without_address: api_port_without_address(spec, ledger, observation, lacks),
             is_partial: !observation.errors.is_empty(),
             missing,
+            causes: diagnosis::causes(spec, ledger, observation, now_ms),
             on_one_host: masters_on_one_host(spec, ledger, observation),
         }
     }

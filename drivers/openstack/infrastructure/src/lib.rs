@@ -25,16 +25,17 @@
 //! * **Every deletion and every change of the pool passes the [`gate`]**, and so does the decision to give up
 //!   a master.
 //!
-//! Rules, pool members, router interfaces and the associations of floating IPs have no entries: they
-//! disappear with their parent, and a repetition is harmless. Each pass repairs them.
+//! Rules, the parts of a load balancer, of a router and of a port, and the associations of floating IPs have
+//! no entries: they disappear with their parent, and a repetition is harmless. Each pass repairs them.
 //!
 //! This crate knows nothing of Kubernetes or Raft. Reading order: `spec`, `node`, `role`, `ledger`,
-//! `observation`, `plan`, `gate`, `client`, `reconciler`; then `inspection` for idle clusters, and `adoption`
+//! `observation`, `plan`, `gate`, `client`, `reconciler`; then `inspection` and `diagnosis` for the health, and `adoption`
 //! for a ledger that is older than the cloud.
 
 mod adoption;
 mod cache;
 mod client;
+mod diagnosis;
 pub mod gate;
 mod inspection;
 mod ledger;
@@ -49,8 +50,10 @@ pub mod spec;
 pub use adoption::{Adoption, FoundServer, Strays, Survey};
 pub use cache::Cache;
 pub use client::{Listener, Marked, marked};
+pub use diagnosis::Cause;
 pub use inspection::Inspection;
 pub use ledger::{Change, Entry, Failure, InvalidChange, Ledger, State};
+pub use plan::room::Batch;
 pub use reconciler::{Owner, Reconciler};
 pub use report::{Addresses, NodeReport, Problem, Report, Stage};
 pub use role::{Kind, Role};

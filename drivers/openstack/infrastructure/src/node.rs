@@ -32,6 +32,12 @@ pub struct Node {
     /// Whether it is a master that is no member of etcd, so that the load balancer must not forward to it.
     #[serde(skip)]
     pub is_withdrawn: bool,
+    /// The fixed address with which its server in service has booted, if that has.
+    #[serde(skip)]
+    pub booted_address: Option<String>,
+    /// The address that a new port must get, because other nodes and etcd know the node by it.
+    #[serde(skip)]
+    pub pinned_address: Option<String>,
     /// Whether a virtual server gets a config drive.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub config_drive: bool,

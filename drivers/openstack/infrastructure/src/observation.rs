@@ -63,6 +63,10 @@ pub(crate) enum Parts {
     Subnets(BTreeSet<String>),
     /// Of a load balancer that is ready.
     Pool { id: String, members: BTreeMap<(String, u16), Member> },
+    /// Of such a load balancer without a listener on the API's port.
+    NoListener,
+    /// Of one whose listener has no pool.
+    NoPool { listener: String },
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -71,6 +75,7 @@ pub(crate) struct Member {
     pub health: Health,
     /// By a user, so it is not repaired.
     pub is_disabled: bool,
+    pub is_unmonitored: bool,
     /// Whether its address is known to be that of a port in the ledger, or of no port in the subnet.
     pub is_ours: bool,
 }
@@ -113,8 +118,13 @@ pub(crate) struct Resource {
     pub has_routes: bool,
     /// Whether a security group or a router certainly lets no TCP connection out.
     pub blocks_egress: bool,
-    /// The number of a port's security groups.
-    pub security_groups: usize,
+    pub lacks_gateway: bool,
+    /// Whether a user has set `admin_state_up` to false.
+    pub is_disabled: bool,
+    /// The IDs of a port's security groups; `None` in a cloud without any.
+    pub security_groups: Option<Vec<String>>,
+    /// Whether a port certainly has no allowed address pair.
+    pub lacks_address_pairs: bool,
     pub claim: Claim,
 }
 

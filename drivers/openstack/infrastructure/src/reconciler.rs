@@ -14,7 +14,10 @@ use crate::{
     inspection::Inspection,
     ledger::{Change, Entry, InvalidChange, Ledger},
     observation::Observation,
-    plan::{Action, Call, Plan, plan, plan_repairs},
+    plan::{
+        Action, Call, Plan, REFUSED_FOR_GOOD_MS, plan, plan_repairs,
+        room::{self, Batch},
+    },
     report::{Problem, Report},
     role::{Kind, Role},
     spec::{NodeId, Spec},
@@ -65,6 +68,8 @@ struct Outcome {
     changes: Vec<Change>,
     problem: Option<Problem>,
     has_succeeded: bool,
+    /// Whether the problem is a lasting refusal of a deletion.
+    is_undeletable: bool,
 }
 
 impl<'a> Reconciler<'a> {
@@ -124,6 +129,11 @@ impl<'a> Reconciler<'a> {
         for outcome in outcomes.into_iter().flatten() {
             has_failed |= outcome.problem.is_some();
             changes.extend(outcome.changes);
+            if outcome.is_undeletable
+                && let Some(Problem { role: Some(role), message, .. }) = &outcome.problem
+            {
+                report.undeletable.insert(role.clone(), message.clone());
+            }
             report.problems.extend(outcome.problem);
             report.progressed |= outcome.has_succeeded;
         }
@@ -159,11 +169,17 @@ impl<'a> Reconciler<'a> {
         Ok((second, planned))
     }
 
-    /// Repairs rules, pool members, the router's interface and the targets of floating IPs, and nothing that
-    /// has an entry.
-    pub async fn repair(&self, owner: &impl Owner, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Inspection {
+    /// Repairs the parts that have no entries, and inspects the rest. `is_idle` tells that no operation runs.
+    pub async fn repair(
+        &self,
+        owner: &impl Owner,
+        spec: &Spec,
+        ledger: &Ledger,
+        is_idle: bool,
+    ) -> Inspection {
+        let now_ms = owner.now_ms();
         let observation = self.client.observe(Some(spec), ledger, BTreeMap::new(), false).await;
-        let (actions, problems) = plan_repairs(spec, ledger, &observation, now_ms);
+        let (actions, problems) = plan_repairs(spec, ledger, &observation, now_ms, is_idle);
         let mut results: Vec<_> = problems.into_iter().map(Err).collect();
         for Call { serial, action } in actions {
             let Some(Entry { role, id: Some(id), .. }) = ledger.entry(serial) else { continue };
@@ -203,7 +219,24 @@ impl<'a> Reconciler<'a> {
     /// Fails with the reason why they must stay.
     pub async fn review(&self, retirement: Retirement<'_>, ledger: &Ledger) -> Result<Clearance, Objection> {
         let observation = self.client.observe(Some(retirement.after), ledger, BTreeMap::new(), true).await;
-        gate::review(retirement, ledger, &observation)
+        let clearance = gate::review(retirement, ledger, &observation)?;
+        for node in retirement.leaving.iter().filter(|node| !ledger.has_outgoing(node)) {
+            let role = Role::BootVolume(node.clone());
+            let Some(new) = retirement.after.volume(&role) else { continue };
+            if let Some(need) = self.client.shortage_of_type(new, retirement.before.volume(&role)).await {
+                let message = format!("the project's quota is too small: the new master needs {need}");
+                return Err(Objection::Final(message));
+            }
+        }
+        Ok(clearance)
+    }
+
+    /// Describes the first of the later batches for which the project's quota would not suffice.
+    pub async fn shortage(&self, batches: &[Batch]) -> Option<String> {
+        if batches.len() < 2 {
+            return None;
+        }
+        room::shortage(&self.client.quotas().await, batches)
     }
 
     /// Searches for resources that the ledger lacks, and whose marks have a serial from `first_serial` on.
@@ -242,22 +275,31 @@ impl<'a> Reconciler<'a> {
         let failed = |error: &Error, changes| Outcome {
             changes,
             problem: Some(Problem::of(role, error.to_string())),
-            has_succeeded: false,
+            ..Outcome::default()
         };
         let Action::Create(inputs) = action else {
             let id = entry.id.as_deref().unwrap_or_default();
             return match self.client.change(role.kind(), id, action).await {
                 // Nova accepts the deletion of a stuck server again and again, which is no reason to hurry.
                 Ok(()) => Outcome { has_succeeded: role.kind() != Kind::Server, ..Outcome::default() },
-                Err(error) => failed(&error, Vec::new()),
+                Err(error) => {
+                    let has_lasted = owner.now_ms().saturating_sub(entry.changed_ms) >= REFUSED_FOR_GOOD_MS;
+                    let is_refusal = matches!(error.status(), Some(400 | 403 | 409));
+                    Outcome {
+                        is_undeletable: entry.is_leaving() && is_refusal && has_lasted,
+                        ..failed(&error, Vec::new())
+                    }
+                }
             };
         };
         let user_data =
             if let Role::Server(node) = role { owner.user_data(node, serial) } else { String::new() };
         match self.client.create(spec, entry, inputs, &user_data).await {
-            Ok(id) => {
-                Outcome { changes: vec![Change::Record(serial, id)], problem: None, has_succeeded: true }
-            }
+            Ok(id) => Outcome {
+                changes: vec![Change::Record(serial, id)],
+                has_succeeded: true,
+                ..Outcome::default()
+            },
             // The intent stays open, and the next passes search for its mark.
             Err(error) if may_have_effect(&error) => {
                 failed(&error, vec![Change::Doubt(serial, error.to_string())])

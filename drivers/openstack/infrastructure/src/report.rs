@@ -24,6 +24,8 @@ pub struct Report {
     pub progressed: bool,
     /// The current failures. Those of a settled cluster need a user, or healing.
     pub problems: Vec<Problem>,
+    /// The roles whose old resource the cloud has refused to delete for a while, each with the refusal.
+    pub undeletable: BTreeMap<Role, String>,
     /// The nodes of the spec, and those that are being deleted.
     pub nodes: BTreeMap<NodeId, NodeReport>,
     /// The load balancer's addresses, from the time that they can no longer change.

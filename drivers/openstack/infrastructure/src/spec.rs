@@ -38,6 +38,11 @@ pub struct Spec {
 }
 
 impl Spec {
+    /// Whether new security groups would work. An adopted cluster has only its rules for SSH here.
+    pub(crate) fn has_all_rules(&self) -> bool {
+        self.rules.iter().any(|rule| matches!(rule.source, Source::Tier(_)))
+    }
+
     pub(crate) fn name_of(&self, node: &NodeId) -> String {
         self.names.get(node).cloned().unwrap_or_else(|| node.name())
     }

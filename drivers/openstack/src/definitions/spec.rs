@@ -44,8 +44,13 @@ pub(crate) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Sp
     let mut nodes = BTreeMap::new();
     let mut names = BTreeMap::new();
     for slot in state.slots.values() {
+        let is_permanent = state.is_permanent(slot);
+        let serving = slot.serving();
+        let last_address = slot.last_booted().and_then(|last| last.addresses.fixed.clone());
         let node = Node {
-            is_permanent: state.is_permanent(slot),
+            is_permanent,
+            booted_address: if serving.has_booted() { serving.addresses.fixed.clone() } else { None },
+            pinned_address: if is_permanent { last_address } else { None },
             is_withdrawn: slot.is_expelled,
             ..slot.machine.node.clone()
         };
@@ -106,12 +111,18 @@ fn paused(slot: &Slot) -> impl Iterator<Item = Role> {
     roles.filter(move |role| has_failed || (gets_only_port && role.kind() != Kind::Port))
 }
 
-/// Without an operation, only the nodes that have a server or have lost one to a replacement are completed.
+/// Without an operation, only the nodes that have a server, have lost one to a replacement, or belong to a queued operation are completed.
 pub(crate) fn paused_while_idle(state: &State) -> impl Iterator<Item = Role> {
-    let has_begun =
-        |slot: &Slot| slot.former.is_some() || state.ledger.live(&Role::Server(slot.id.clone())).is_some();
+    let has_server = |slot: &Slot| state.ledger.live(&Role::Server(slot.id.clone())).is_some();
+    let has_begun = move |slot: &Slot| slot.former.is_some() || slot.is_early || has_server(slot);
+    let renewed = state.head.renewal.and(state.api_address_role());
     let is_paused = move |slot: &&Slot| slot.boot != Boot::Waiting || !has_begun(slot);
-    state.slots.values().filter(is_paused).flat_map(|slot| Role::of_node(&slot.id))
+    state
+        .slots
+        .values()
+        .filter(is_paused)
+        .flat_map(|slot| Role::of_node(&slot.id))
+        .filter(move |role| renewed.as_ref() != Some(role))
 }
 
 fn over_ipv6(rule: &Rule) -> Option<Rule> {

@@ -114,7 +114,7 @@ impl Capabilities for OpenStackCapabilities {
 
     fn check_template(&self, subject: Subject<'_>, to: &TemplateSpec) -> Result<(), String> {
         let mut after = desired(Subject { template: to, ..subject });
-        relabel(&mut after.spec.labels, subject.template, to, true);
+        relabel(&mut after.spec, subject.template, to, true);
         // A template without a label must not leave the cluster less protected.
         for label in [labels::SSH_ALLOWED_CIDRS, labels::SECRETS_ENCRYPTION, labels::KUBELET_CERTIFICATES] {
             let is_removed =

@@ -87,12 +87,20 @@ impl Upkeep for OpenStack {
         Box::pin(upkeep::keep_up(&self.cloud, epoch, cluster)).await
     }
 
-    async fn repair_access(&self, epoch: u64, cluster: &DesiredCluster) -> Result<(), Error> {
+    async fn repair_in_operation(&self, epoch: u64, cluster: &DesiredCluster) -> Result<(), Error> {
         let call = Box::pin(async {
             let mut owned = OwnedCluster::load(&self.cloud, epoch, cluster).await?;
-            Box::pin(upkeep::repair_access(&mut owned)).await
+            Box::pin(upkeep::repair_in_operation(&mut owned)).await
         });
         with_timeout(limit::PROVISION, "respond to a check for drift", call).await
+    }
+
+    async fn renew_address(&self, epoch: u64, cluster: &DesiredCluster) -> Result<(), Error> {
+        let call = Box::pin(async {
+            let mut owned = OwnedCluster::load(&self.cloud, epoch, cluster).await?;
+            Box::pin(upkeep::address::renew(&mut owned)).await
+        });
+        with_timeout(limit::PROVISION, "list the floating IPs", call).await
     }
 
     async fn condition(

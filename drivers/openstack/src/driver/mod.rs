@@ -24,7 +24,7 @@ use drivers_core::{
     Snapshots, TaggedResource, Upkeep, limit, limit::with_timeout,
 };
 use model::{
-    cluster::{adoption::Stage, obstacle::Obstacle},
+    cluster::{adoption::Stage, finding::Code, obstacle::Obstacle},
     id::OperationId,
     operation::Kind,
 };
@@ -45,7 +45,7 @@ use crate::{
     operations,
     operations::{delete, edit::Edit, verdict},
     owner::{OwnedCluster, audit, cloud::Cloud},
-    records::{describe, rows, rows::HEAD, state::State},
+    records::{describe, head::Head, rows, rows::HEAD, state::State},
     rotation::progress,
     snapshots::downloads::Downloads,
 };
@@ -196,6 +196,9 @@ impl Provisioner for OpenStack {
         // A deletion is the last chance to name what earlier operations have left.
         let kept = state.head.kept.iter().filter(|kept| is_deleted || kept.operation == own);
         let mut parts = vec![summary(kept.map(|kept| kept.sentence.clone()), "; ")];
+        if state.head.operation == own {
+            parts.push(summary(state.head.undeletable.iter().cloned(), "; "));
+        }
         // A cluster that has never run has no volumes, and its project may be out of reach.
         if is_deleted && has_ever_run(&state) {
             parts.extend(self.describe_volumes(cluster, state).await);
@@ -206,10 +209,21 @@ impl Provisioner for OpenStack {
 
     async fn obstacles(&self, cluster: &DesiredCluster) -> Result<Vec<Obstacle>, Error> {
         let mut obstacles = Vec::new();
-        if let Some(row) = cluster.ledger.store()?.row(cluster.id, HEAD).await?
-            && let Some(reason) = audit::freeze_reason(&rows::decode(&row)?, cluster)
-        {
-            obstacles.push(Obstacle { reason, ..Obstacle::default() });
+        if let Some(row) = cluster.ledger.store()?.row(cluster.id, HEAD).await? {
+            let head: Head = rows::decode(&row)?;
+            let obstacle = |code: Code, reason| Obstacle {
+                reason,
+                code: Some(code.word().to_owned()),
+                ..Obstacle::default()
+            };
+            if let Some(reason) = audit::freeze_reason(&head, cluster) {
+                obstacles.push(obstacle(Code::RecordsOutdated, reason));
+            }
+            // No node could join or be drained.
+            if let Some(finding) = head.findings.get(Code::EtcdFull.part()).filter(|_| head.etcd_lacks_room) {
+                obstacles
+                    .push(Obstacle { ends_with_restore: true, ..obstacle(Code::EtcdFull, finding.clone()) });
+            }
         }
         obstacles.extend(Box::pin(handover::obstacles(self.settings(), cluster)).await?);
         Ok(obstacles)

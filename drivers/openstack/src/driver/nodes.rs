@@ -3,7 +3,11 @@
 use async_trait::async_trait;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use drivers_cloud::addons::Occasion;
-use drivers_core::{DesiredCluster, Ending, Error, Mark, NodeEdit, Nodes, ObservedNode, Progress};
+use drivers_core::{
+    DesiredCluster, Ending, Error, Mark, NodeEdit, Nodes, ObservedNode, Progress,
+    limit::{self, with_timeout},
+    provision::{EarlyGrowth, Roll},
+};
 use model::{
     cluster::{master::MIN_MASTERS, upgrade::relabel},
     peer::join::{JoinRequest, JoinResponse},
@@ -13,7 +17,8 @@ use model::{
 use super::{OpenStack, join};
 use crate::{
     kubernetes::{api::Api, control, objects::Secret, trust},
-    operations::edit::Edit,
+    operations::{early, edit::Edit, room},
+    owner::OwnedCluster,
     plans::divergence,
     records::{describe, rows},
 };
@@ -33,7 +38,7 @@ async fn published_manifest(api: &Api<'_>) -> Result<Option<String>, Error> {
 /// Returns the cluster as an upgrade to `to` leaves it, for defining its new nodes.
 fn upgraded(cluster: &DesiredCluster, to: &TemplateSpec) -> DesiredCluster {
     let mut upgraded = cluster.clone();
-    relabel(&mut upgraded.spec.labels, &cluster.template, to, true);
+    relabel(&mut upgraded.spec, &cluster.template, to, true);
     upgraded.template.image_id.clone_from(&to.image_id);
     upgraded
 }
@@ -58,6 +63,29 @@ impl Nodes for OpenStack {
             _ => cluster,
         };
         Ok(self.apply(mark, cluster, Edit::Nodes(edit)).await?.map(drop))
+    }
+
+    async fn check_roll(&self, mark: &Mark, cluster: &DesiredCluster, roll: Roll<'_>) -> Result<(), Error> {
+        let cluster = match roll.to {
+            Some(to) => &upgraded(cluster, to),
+            None => cluster,
+        };
+        let call = Box::pin(async {
+            room::check(&OwnedCluster::load(&self.cloud, mark.epoch, cluster).await?, mark, roll).await
+        });
+        with_timeout(limit::PROVISION, "report the project's quota", call).await
+    }
+
+    async fn grow_early(
+        &self,
+        epoch: u64,
+        cluster: &DesiredCluster,
+        growth: EarlyGrowth<'_>,
+    ) -> Result<(), Error> {
+        let call = Box::pin(async {
+            Box::pin(early::grow(OwnedCluster::load(&self.cloud, epoch, cluster).await?, growth)).await
+        });
+        with_timeout(limit::PROVISION, super::ONE_PASS, call).await
     }
 
     async fn check_control(&self, cluster: &DesiredCluster) -> Result<(), Error> {

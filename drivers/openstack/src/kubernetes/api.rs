@@ -9,10 +9,10 @@ use drivers_core::{Access, DesiredCluster, Error, Identity, ObservedNode, limit,
 use drivers_engines::kubernetes::{
     Client,
     client::{Payload, with_timeout},
-    etcd::{Etcd, Members, Messages},
+    etcd::{Alarm, Etcd, Members, Messages, Status},
     lenient,
     list::list_all,
-    observe,
+    observe, system,
 };
 use http::Method;
 use serde::de::DeserializeOwned;
@@ -49,7 +49,10 @@ impl<'a> Api<'a> {
         let address = require(provisioned.api_address)?;
         let store = desired.ledger.store()?;
         let access = desired.authorities.clone().renewing(true).access(store.wall_ms(), LIFETIME).await?;
-        let client = Client::new(&address, access)?;
+        // The masters' certificates have the fixed address, but a new floating IP only after its renewal.
+        let server_name =
+            state.head.renewal.and(state.endpoint()).and_then(|endpoint| endpoint.fixed.clone());
+        let client = Client::new(&address, access)?.verifying(server_name);
         let tunnel = store.tunnel(desired.id).await?;
         Ok(Self { desired, client: client.through(tunnel) })
     }
@@ -158,6 +161,37 @@ impl<'a> Api<'a> {
         let access = self.etcd_access().await?;
         let etcd = Etcd { api: &self.client, master: &master, access: &access };
         with_timeout(limit::LOOK, "list etcd's members", async { Ok(etcd.members().await?) }).await
+    }
+
+    pub(crate) async fn etcd_status(&self, master: &str) -> Result<Status, Error> {
+        let access = self.etcd_access().await?;
+        let etcd = Etcd { api: &self.client, master, access: &access };
+        with_timeout(limit::LOOK, "return etcd's status", async { Ok(etcd.status().await?) }).await
+    }
+
+    pub(crate) async fn etcd_alarms(&self, master: &str) -> Result<Vec<Alarm>, Error> {
+        Etcd { api: &self.client, master, access: &self.etcd_access().await? }.alarms().await
+    }
+
+    pub(crate) async fn clear_etcd_alarm(&self, master: &str, alarm: &Alarm) -> Result<(), Error> {
+        let access = self.etcd_access().await?;
+        Etcd { api: &self.client, master, access: &access }.clear_space_alarm(alarm.member).await
+    }
+
+    pub(crate) async fn compact_etcd(&self, master: &str, revision: u64) -> Result<(), Error> {
+        Etcd { api: &self.client, master, access: &self.etcd_access().await? }.compact(revision).await
+    }
+
+    pub(crate) async fn defragment_etcd(&self, master: &str) -> Result<(), Error> {
+        Etcd { api: &self.client, master, access: &self.etcd_access().await? }.defragment().await
+    }
+
+    pub(crate) async fn has_dns(&self) -> Result<bool, Error> {
+        with_timeout(limit::LOOK, "list the endpoints of DNS", system::has_dns(&self.client)).await
+    }
+
+    pub(crate) async fn have_writes_stalled(&self) -> Result<bool, Error> {
+        with_timeout(limit::LOOK, "return a Lease", system::have_writes_stalled(&self.client)).await
     }
 
     /// Asks the etcd member of `master` to remove those at `addresses`.

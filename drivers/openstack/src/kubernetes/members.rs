@@ -28,9 +28,9 @@ pub(crate) fn authorities(settings: &Settings) -> String {
 
 pub(crate) async fn publish(settings: &Settings, api: &Api<'_>) -> Result<(), Error> {
     let value = format!("{} {}", settings.join_url, STANDARD.encode(authorities(settings)));
-    if let Some(stored) = api.read::<ConfigMap>(CONFIG_MAP).await?
-        && stored.metadata.annotation(ANNOTATION) == Some(&value)
-    {
+    // Upkeep has a deleted one created again, and needs the nodes for that.
+    let Some(stored) = api.read::<ConfigMap>(CONFIG_MAP).await? else { return Ok(()) };
+    if stored.metadata.annotation(ANNOTATION) == Some(&value) {
         return Ok(());
     }
     let patch = Payload::Merge(json!({"metadata": {"annotations": {ANNOTATION: value}}}));

@@ -5,14 +5,17 @@
 //! master to `masters`.
 
 pub(crate) mod delete;
+pub(crate) mod early;
 pub(crate) mod edit;
 pub(crate) mod restored;
+pub(crate) mod room;
 pub(crate) mod verdict;
 mod workers;
 
 use std::time::Duration;
 
 use drivers_core::{Error, Mark, Progress};
+use infrastructure::{Entry, State as EntryState};
 
 use self::edit::Edit;
 use crate::{
@@ -25,6 +28,7 @@ use crate::{
 };
 /// While only boots are awaited, the cloud is read this often.
 const RECHECK_MS: u64 = 30_000;
+const REPAIR_RECHECK_MS: u64 = 5000;
 /// The pause after a pass that the next one can build on at once.
 const SOON: Duration = Duration::from_millis(50);
 /// The pause while only boots are awaited. Such a call reads the ledger and not the cloud, which is cheap for
@@ -142,7 +146,12 @@ async fn exempt_booting_nodes(owned: &OwnedCluster<'_>) {
 /// pause before the next call.
 async fn pass_if_due(owned: &mut OwnedCluster<'_>, purpose: Purpose) -> Result<Duration, Error> {
     let mut poll_after = owned.settings.cloud.poll;
-    if owned.state.head.has_settled_within(RECHECK_MS, owned.now_ms) {
+    // The boots may depend on a repair that has begun, as that of a deleted load balancer.
+    let is_being_built = |entry: &Entry| matches!(entry.state, EntryState::Intended | EntryState::Created);
+    let is_repairing =
+        owned.state.ledger.entries().any(|entry| entry.role.node().is_none() && is_being_built(entry));
+    let recheck_ms = if is_repairing { REPAIR_RECHECK_MS } else { RECHECK_MS };
+    if owned.state.head.has_settled_within(recheck_ms, owned.now_ms) {
         owned.save().await?;
     } else if owned.pass(purpose).await? {
         poll_after = SOON;

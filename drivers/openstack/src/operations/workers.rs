@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use drivers_core::Error;
-use model::{nodegroup::NodeGroup, template::TemplateSpec};
+use model::{id::OperationId, nodegroup::NodeGroup, template::TemplateSpec};
 
 use crate::{
     base::MAX_NODES,
@@ -27,6 +27,8 @@ struct Addition<'a> {
     image: &'a str,
     /// Whether they keep out of zones that have lately failed.
     avoids_zones: bool,
+    /// If they are added [early](super::early), the operation that asks for them, and their number.
+    queued: Option<(OperationId, usize)>,
 }
 
 /// Adds the workers that keep each group at its size without those that leave, with the image of `to`, or
@@ -40,10 +42,22 @@ pub(super) async fn surge(
     for group in desired.groups.iter().filter(|group| is_of_workers(group)) {
         if owned.state.of_group(&groups::prefix(group)).any(&leaves) {
             let image = to.map_or(groups::image_of(desired, group), |to| &to.image_id);
-            fill(owned, Addition { group, image, avoids_zones: false }, &leaves).await?;
+            fill(owned, Addition { group, image, avoids_zones: false, queued: None }, &leaves).await?;
         }
     }
     Ok(())
+}
+
+/// Gives a group the `count` further nodes that the operation `queued` asks for.
+pub(super) async fn add_early(
+    owned: &mut OwnedCluster<'_>,
+    group: &NodeGroup,
+    count: u32,
+    queued: OperationId,
+) -> Result<(), Error> {
+    let image = groups::image_of(owned.desired, group);
+    let queued = Some((queued, count as usize));
+    fill(owned, Addition { group, image, avoids_zones: true, queued }, |_| false).await
 }
 
 /// Adds nodes to every group that is below its size.
@@ -64,7 +78,8 @@ pub(crate) async fn replace(
     for group in &desired.groups {
         let image = groups::image_of(desired, group);
         // Masters keep their spread, or one zone could get a quorum of them.
-        fill(owned, Addition { group, image, avoids_zones: is_of_workers(group) }, leaves).await?;
+        fill(owned, Addition { group, image, avoids_zones: is_of_workers(group), queued: None }, leaves)
+            .await?;
     }
     owned.state.remove_workers(leaves);
     if scaling::is_enabled(&desired.spec) {
@@ -79,16 +94,21 @@ async fn fill(
     addition: Addition<'_>,
     leaves: impl Fn(&Slot) -> bool,
 ) -> Result<(), Error> {
-    let Addition { group, image, avoids_zones } = addition;
+    let Addition { group, image, avoids_zones, queued } = addition;
     let desired = owned.desired;
     let prefix = groups::prefix(group);
-    let staying = owned.state.of_group(&prefix).filter(|slot| !leaves(slot)).count();
-    let missing = groups::size(group).saturating_sub(staying);
+    let slots = owned.state.of_group(&prefix);
+    let missing = match queued {
+        // The group's other nodes include the running operation's successors.
+        Some((_, count)) => count.saturating_sub(slots.filter(|slot| slot.is_early).count()),
+        None => groups::size(group)
+            .saturating_sub(slots.filter(|slot| !leaves(slot) && !slot.is_hidden()).count()),
+    };
     if missing == 0 {
         return Ok(());
     }
     let total = desired.groups.iter().map(groups::size).fold(0, usize::saturating_add);
-    if total > MAX_NODES as usize {
+    if total.saturating_add(queued.map_or(0, |(_, count)| count)) > MAX_NODES as usize {
         return Err(Error::Refused(format!(
             "a cluster of the driver openstack can have at most {MAX_NODES} nodes"
         )));
@@ -111,7 +131,13 @@ async fn fill(
     }
     let cluster = format!("jeroboam-{}", desired.id);
     for _ in 0..missing {
-        state.add(&cluster, &prefix, spread.place(machine.clone(), &volume_zones));
+        let id = state.add(&cluster, &prefix, spread.place(machine.clone(), &volume_zones));
+        if let Some((queued, _)) = queued
+            && let Some(slot) = state.slots.get_mut(&id)
+        {
+            slot.operation = queued.to_string();
+            slot.is_early = true;
+        }
     }
     Ok(())
 }

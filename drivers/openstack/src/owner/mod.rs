@@ -32,6 +32,8 @@ pub(crate) enum Purpose {
     Whole,
     Change,
     Upkeep,
+    /// Upkeep while an operation runs. It builds none of that one's nodes, and so cannot judge them.
+    Aside,
 }
 
 /// A cluster during one call of its owner.
@@ -113,13 +115,18 @@ impl<'a> OwnedCluster<'a> {
         let mut wanted = None;
         if self.state.config.is_some() {
             let resources = wanted.insert(self.spec_of(&self.state)?);
-            if purpose == Purpose::Upkeep {
+            if matches!(purpose, Purpose::Upkeep | Purpose::Aside) {
                 resources.paused.extend(spec::paused_while_idle(&self.state));
             }
         }
         let report = self.owner.pass(&self.session, self.caches, wanted.as_ref()).await?;
         self.state = self.owner.state();
-        self.state.record(&report, purpose == Purpose::Whole, self.now_ms);
+        if purpose == Purpose::Aside {
+            self.state.record_resources(&report, self.now_ms);
+            self.state.head.settled_ms = None;
+        } else {
+            self.state.record(&report, purpose == Purpose::Whole, self.now_ms);
+        }
         self.save().await?;
         Ok(report.progressed)
     }

@@ -82,7 +82,8 @@ pub(crate) fn nodes(state: &State) -> Vec<ObservedNode> {
         ready: slot.boot == Boot::Up,
         ..ObservedNode::default()
     };
-    let mut nodes: Vec<_> = state.slots.values().map(Slot::serving).map(node).collect();
+    let mut nodes: Vec<_> =
+        state.slots.values().filter(|slot| !slot.is_hidden()).map(Slot::serving).map(node).collect();
     nodes.sort_by(|left, right| left.name.cmp(&right.name));
     nodes
 }

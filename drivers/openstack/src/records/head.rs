@@ -1,14 +1,18 @@
 //! The row with the state of the cluster as a whole.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use adoption::description::Stack;
 use infrastructure::{Addresses, spec::Flavor};
+use model::cluster::finding::Code;
 use serde::{Deserialize, Serialize};
 
+use super::errand::Errand;
+
+pub(crate) const BALANCER: &str = Code::BalancerBroken.part();
+pub(crate) const ADDRESS: &str = Code::AddressReleased.part();
 /// The keys of the findings that outlast the start of an operation.
-pub(crate) const BALANCER: &str = "load_balancer";
-pub(crate) const ADDRESS: &str = "api_address";
+const LASTING: [&str; 4] = [BALANCER, ADDRESS, Code::EtcdFull.part(), Code::EtcdCorrupt.part()];
 
 /// The state of the cluster as a whole. Each of the owner's passes writes this row, so its revision orders
 /// their writes.
@@ -74,12 +78,42 @@ pub(crate) struct Head {
     pub origin: Option<Origin>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failed_boot: Option<FailedBoot>,
+    /// The entries of the health that apply only while the API or a node is down.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub causes: BTreeMap<String, String>,
+    /// The deletions that the cloud has refused in the last pass, as sentences.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub undeletable: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub renewal: Option<Renewal>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub errand: Option<Errand>,
+    /// The start of the last defragmentation of each master's etcd, by the master's name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub defragmented_ms: BTreeMap<String, u64>,
+    /// Whether etcd is full, and upkeep has no space left to free.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub etcd_lacks_room: bool,
+    /// The objects in Kubernetes that upkeep has seen, and so restores.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub known_objects: BTreeSet<String>,
+    /// The start of the last errand for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restored_objects_ms: Option<u64>,
+}
+
+/// The stage of the request for a new floating IP of the API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Renewal {
+    Allocating,
+    /// The masters add the address to their certificates.
+    Certifying,
 }
 
 impl Head {
     /// Drops the findings that an operation may end, and asks for a round of upkeep after it.
     pub(crate) fn expect_change(&mut self) {
-        self.findings.retain(|part, _| part == BALANCER || part == ADDRESS);
+        self.findings.retain(|part, _| LASTING.contains(&part.as_str()));
         self.upkeep = Some(Upkeep::default());
     }
 
@@ -89,6 +123,11 @@ impl Head {
             Some(finding) => self.findings.insert(key.to_owned(), finding),
             None => self.findings.remove(key),
         };
+    }
+
+    /// Sets or clears the finding of a code.
+    pub(crate) fn set(&mut self, code: Code, cause: Option<String>) {
+        self.note(code.part(), cause.map(|cause| code.text(&cause)));
     }
 
     /// Whether a pass has left nothing to do in the cloud, less than `age_ms` ago.

@@ -8,6 +8,7 @@
 
 pub(crate) mod config;
 pub(crate) mod describe;
+pub(crate) mod errand;
 pub(crate) mod groups;
 pub(crate) mod head;
 pub(crate) mod keys;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use infrastructure::{Addresses, Entry, Kind, Problem, Report, Role, Stage, gate::Overlap, spec::NodeId};
+use infrastructure::{
+    Addresses, Entry, Kind, Problem, Report, Role, Stage, State as EntryState, gate::Overlap, spec::NodeId,
+};
 
 use super::{
     head::Avoided,
@@ -24,29 +26,44 @@ const MAX_AVOIDED: usize = 64;
 impl State {
     /// `needs_all` tells that the operation waits for every resource, not only for those of its own nodes.
     pub(crate) fn record(&mut self, report: &Report, needs_all: bool, now_ms: u64) {
-        let pending =
-            Vec::from_iter(report.pending.iter().filter(|role| needs_all || self.needs(role, now_ms)));
+        let pending = Vec::from_iter(
+            report.pending.iter().filter(|role| needs_all || self.needs(role, report, now_ms)),
+        );
         let head = &mut self.head;
         head.settled_ms = pending.is_empty().then_some(now_ms);
         head.pending = summary(pending.iter().map(ToString::to_string), ", ");
+        self.record_resources(report, now_ms);
+        if pending.is_empty() {
+            self.fail_blocked_nodes(report);
+        }
+    }
+
+    /// The part of [`Self::record`] that says nothing about an operation's progress.
+    pub(crate) fn record_resources(&mut self, report: &Report, now_ms: u64) {
+        let head = &mut self.head;
         head.problems = report.problems.iter().take(MAX_PROBLEMS).map(ToString::to_string).collect();
+        let undeletable = report.undeletable.iter().take(MAX_PROBLEMS);
+        let describe = |(role, refusal)| {
+            format!("the {role} could not be deleted, and is tried again later: {refusal:.300}")
+        };
+        head.undeletable = undeletable.map(describe).collect();
         keep_known(&mut head.balancer, &report.balancer);
         for (id, slot) in &mut self.slots {
             let Some(node) = report.nodes.get(id) else { continue };
+            // The guest keeps its address, even if a user gives the port another.
+            let booted_address = if slot.has_booted() { slot.addresses.fixed.clone() } else { None };
             keep_known(&mut slot.addresses, &node.addresses);
+            slot.addresses.fixed = booted_address.or(slot.addresses.fixed.take());
             slot.stage = node.stage;
             if node.stage == Stage::Running || node.will_return {
                 slot.running_ms.get_or_insert(now_ms);
             }
         }
         self.update_avoided_zones(now_ms);
-        if pending.is_empty() {
-            self.fail_blocked_nodes(report);
-        }
     }
 
     /// Whether the operation depends on a role. Upkeep finishes the others.
-    fn needs(&self, role: &Role, now_ms: u64) -> bool {
+    fn needs(&self, role: &Role, report: &Report, now_ms: u64) -> bool {
         let is_awaited = |slot: &Slot| slot.boot == Boot::Waiting && slot.operation == self.head.operation;
         let is_being_deleted = |entry: &Entry| {
             let is_own_server = role.kind() == Kind::Server && entry.changed_ms >= self.head.operation_ms;
@@ -59,9 +76,16 @@ impl State {
                 slot.operation == self.head.operation && !slot.has_failed() && !self.is_permanent(slot)
             }),
             (_, Some(node)) => {
-                self.slots.get(node).is_some_and(is_awaited) || self.ledger.entries().any(is_being_deleted)
+                // The node's other resources may be waiting for the one that stays.
+                let is_refused = report.undeletable.keys().any(|other| other.node() == Some(node));
+                let is_built = self.ledger.live(role).is_some_and(|entry| entry.state == EntryState::Ready);
+                if is_refused && is_built && role.kind() != Kind::Server {
+                    return false;
+                }
+                self.slots.get(node).is_some_and(is_awaited)
+                    || (!is_refused && self.ledger.entries().any(is_being_deleted))
             }
-            (_, None) => true,
+            (_, None) => !report.undeletable.contains_key(role),
         }
     }
 
@@ -69,6 +93,10 @@ impl State {
     fn fail_blocked_nodes(&mut self, report: &Report) {
         let has_endpoint = self.endpoint().is_some();
         for slot in self.slots.values_mut().filter(|slot| slot.boot == Boot::Waiting) {
+            // This operation has not waited for its resources.
+            if slot.is_early && report.pending.iter().any(|role| role.node() == Some(&slot.id)) {
+                continue;
+            }
             // Its boot resumes. The boot timeout ends the wait for a server that does not return.
             if report.nodes.get(&slot.id).is_some_and(|node| node.will_return) {
                 continue;

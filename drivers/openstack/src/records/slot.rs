@@ -158,6 +158,9 @@ pub(crate) struct Slot {
     /// Whether this master was dead when another had to join, so that its server has lost its place in etcd.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_expelled: bool,
+    /// Whether it was added for an operation that is still queued.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_early: bool,
 }
 
 /// A master as it was before its replacement began.
@@ -193,6 +196,7 @@ impl Slot {
             former: None,
             inherited_name: None,
             is_expelled: false,
+            is_early: false,
         }
     }
 
@@ -202,6 +206,15 @@ impl Slot {
 
     pub(crate) fn name(&self) -> String {
         self.inherited_name.clone().unwrap_or_else(|| self.id.name())
+    }
+
+    pub(crate) fn has_booted(&self) -> bool {
+        self.boot == Boot::Up
+    }
+
+    /// Whether the running operation must not count on it, or wait for it.
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.is_early && !self.has_booted()
     }
 
     pub(crate) fn has_failed(&self) -> bool {

@@ -29,8 +29,11 @@ impl State {
         // Workers may have joined a first master that is about to be replaced by an empty one.
         let starts_over = !self.head.initialized && self.masters().any(Slot::has_failed);
         self.remove_workers(|slot| starts_over || slot.has_failed());
-        for slot in self.slots.values_mut().filter(|slot| slot.boot == Boot::Waiting) {
-            slot.operation = operation.to_owned();
+        for slot in self.slots.values_mut() {
+            if slot.boot == Boot::Waiting {
+                slot.operation = operation.to_owned();
+            }
+            slot.is_early = false;
         }
         let retries = Vec::from_iter(self.ledger.failures().keys().cloned().map(Change::Retry));
         self.change(now_ms, &retries)
@@ -41,13 +44,14 @@ impl State {
     }
 
     /// Adds a node under its group's next index. `cluster` is the start of its server's name.
-    pub(crate) fn add(&mut self, cluster: &str, prefix: &str, mut machine: Machine) {
+    pub(crate) fn add(&mut self, cluster: &str, prefix: &str, mut machine: Machine) -> NodeId {
         let next = self.head.next_index.entry(prefix.to_owned()).or_default();
         let id = NodeId { group: prefix.to_owned(), index: *next };
         *next = next.saturating_add(1);
         machine.node.name = format!("{cluster}-{id}");
-        self.slots.insert(id.clone(), Slot::new(id, machine, self.head.operation.clone()));
+        self.slots.insert(id.clone(), Slot::new(id.clone(), machine, self.head.operation.clone()));
         self.head.settled_ms = None;
+        id
     }
 
     /// Removes the workers that `selects` names.
@@ -69,7 +73,7 @@ impl State {
             sort_for_removal(&mut slots, &[]);
             kept.extend(slots.into_iter().take(groups::size(group)).map(|slot| slot.id.clone()));
         }
-        self.remove_workers(|slot| !kept.contains(&slot.id));
+        self.remove_workers(|slot| !kept.contains(&slot.id) && !slot.is_early);
     }
 
     /// Removes a master that is no member of etcd.

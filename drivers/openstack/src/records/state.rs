@@ -230,6 +230,15 @@ impl State {
         is_complete.then_some(addresses)
     }
 
+    /// Returns the role of the API's floating IP, if it should have one.
+    pub(crate) fn api_address_role(&self) -> Option<Role> {
+        if let Some(balancer) = &self.config.as_ref()?.balancer {
+            return balancer.floating_ip.then_some(Role::BalancerAddress);
+        }
+        let master = self.masters().next()?;
+        master.machine.node.floating_ip.then(|| Role::Address(master.id.clone()))
+    }
+
     /// Returns the name by which the cloud controller knows the cluster.
     pub(crate) fn cloud_name(&self, desired: &DesiredCluster) -> String {
         self.head.origin.as_ref().map_or_else(|| desired.id.to_string(), |origin| origin.cloud_name.clone())

@@ -67,6 +67,14 @@ pub(crate) struct Follower {
     pub claim: Option<String>,
     #[serde(default)]
     pub is_contested: bool,
+    /// Whether an [errand](super::errand) has opened the token, so that it gets no files of a rotation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_only_for_errand: bool,
+    /// The start of the last errand that the node has done.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub errand_done: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub errand_failure: Option<String>,
 }
 
 impl Follower {
@@ -79,6 +87,9 @@ impl Follower {
             writes: 0,
             claim: None,
             is_contested: false,
+            is_only_for_errand: false,
+            errand_done: None,
+            errand_failure: None,
         }
     }
 

@@ -15,11 +15,11 @@
 //! A former administrator may have a copy of a node's secret. So the first phase makes the node generate
 //! another, the first request with that binds the token, and only its sender gets the second phase. If two
 //! parties try, the rotation fails before a new key is sent.
-
 //!
-//! This module is the owner's side, and `nodes` responds to the nodes. Both may call the cluster and commit
+//! This module is the owner's side, `nodes` responds to the nodes, and `errand` uses the same channel. All may call the cluster and commit
 //! records, but never call the cloud.
 
+pub(crate) mod errand;
 pub(crate) mod nodes;
 pub(crate) mod progress;
 

@@ -10,7 +10,7 @@ use model::{
     peer::join::{JoinOutcome, JoinRequest, JoinResponse},
 };
 
-use super::progress::fingerprint;
+use super::{errand, progress::fingerprint};
 use crate::{
     base::settings::Settings,
     boot::{file::NodeFile, node_certificates},
@@ -40,10 +40,23 @@ pub(crate) async fn respond(
     let mut needed_rows = store.rows(desired.id, HEAD).await?;
     needed_rows.extend(store.rows(desired.id, &rows::slot_row(&node.group, node.index)).await?);
     let state = State::decode(&needed_rows)?;
-    let Some(rotation) = &state.head.rotation else { return Ok(JoinOutcome::Denied.into()) };
     let Some(slot) = state.slots.get(node) else { return Ok(JoinOutcome::Denied.into()) };
     let change_row = |value| vec![RowChange { name: row.name, expected_revision: Some(row.revision), value }];
 
+    if let Some(errand) = &state.head.errand
+        && errand.masters.contains(&request.token)
+        && follower.errand_done != Some(errand.begun_ms)
+    {
+        let mut next = follower.clone();
+        let response = errand::respond(errand, request, &mut next);
+        if next != follower && next.writes < MAX_WRITES {
+            next.writes += 1;
+            store.write(desired.id, epoch, change_row(Some(rows::encode(&next)?)), None).await?;
+        }
+        return Ok(response);
+    }
+    let rotation = state.head.rotation.as_ref().filter(|_| !follower.is_only_for_errand);
+    let Some(rotation) = rotation else { return Ok(JoinOutcome::Denied.into()) };
     let phase = rotation.phase();
     // Once the new CA is in use and the node has completed the last phase, its token is closed.
     if request.reason == phase && is_in_use(desired, rotation) {
@@ -54,7 +67,10 @@ pub(crate) async fn respond(
     let mut next = if follower.operation == rotation.operation {
         follower.clone()
     } else {
-        Follower::new(node.clone(), rotation.operation.clone())
+        Follower {
+            errand_done: follower.errand_done,
+            ..Follower::new(node.clone(), rotation.operation.clone())
+        }
     };
     let is_other_party = next.claim.as_ref().is_some_and(|claim| *claim != request.claim);
     if rotation.is_switching {

@@ -2,6 +2,7 @@
 
 use certificates::CertificateAuthority;
 use drivers_core::{DesiredCluster, Error, authorities};
+use model::cluster::finding::Code;
 use model::ledger::digest;
 
 use crate::{
@@ -60,7 +61,8 @@ pub(super) fn begin(
 pub(super) fn open_tokens(state: &mut State) -> Result<(), Error> {
     for slot in state.slots.values() {
         if let Some(claim) = &slot.claim {
-            state.followers.entry(claim.clone()).or_insert(Follower::new(slot.id.clone(), String::new()));
+            let new = Follower::new(slot.id.clone(), String::new());
+            state.followers.entry(claim.clone()).or_insert(new).is_only_for_errand = false;
         }
     }
     // A worker that has never booted is removed by the next change.
@@ -142,5 +144,5 @@ pub(crate) fn verdict(state: &State, now_ms: u64) -> Verdict {
 pub(crate) fn unfinished(head: &Head, desired: &DesiredCluster) -> Option<String> {
     let rotation = head.rotation.as_ref().filter(|rotation| rotation.is_switching)?;
     let is_recorded = rotation.ca == fingerprint(desired.authorities.signer_certificate());
-    (!is_recorded).then(|| "a rotation has stopped halfway; rotate the CA again".to_owned())
+    (!is_recorded).then(|| Code::RotationUnfinished.text("a rotation has stopped halfway"))
 }

@@ -2,7 +2,7 @@
 
 use certificates::CertificateAuthority;
 use drivers_core::{DesiredCluster, Error, provision::Condition};
-use model::cluster::adoption::Need;
+use model::cluster::{adoption::Need, finding::Code};
 
 use crate::{
     base::stage,
@@ -41,11 +41,18 @@ pub(crate) async fn read(epoch: Option<u64>, desired: &DesiredCluster) -> Result
     let is_frozen = outdated.is_some();
     head.note("records", outdated);
     let ca_end = expiry(desired.authorities.signer_certificate(), store.wall_ms());
-    let of_ca = progress::unfinished(&head, desired).or(ca_end.map(|end| format!("the CA {end}; rotate it")));
+    let of_ca = progress::unfinished(&head, desired)
+        .or(ca_end.map(|end| Code::CaExpiring.text(&format!("the CA {end}; rotate it"))));
     // The CA matters more than a master's certificate, which has the same key in the findings.
     if of_ca.is_some() {
         head.note(CERTIFICATES, of_ca);
     }
     let is_due = is_suspect || head.upkeep.is_some_and(|upkeep| upkeep.due_ms <= store.now_ms());
-    Ok(Some(Condition { findings: head.findings, revision: row.revision, is_due, is_frozen }))
+    Ok(Some(Condition {
+        findings: head.findings,
+        causes: head.causes,
+        revision: row.revision,
+        is_due,
+        is_frozen,
+    }))
 }

@@ -2,6 +2,7 @@
 
 use drivers_core::Error;
 use futures::future::join_all;
+use model::cluster::finding::Code;
 use openstack_client::{Collection, Session};
 
 use super::{condition, condition::CERTIFICATES};
@@ -19,7 +20,7 @@ pub(super) async fn check(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result
     // kubeadm renews all of a master's certificates together, so etcd's stands for them.
     let expiring = masters.iter().zip(&responses).find_map(|(slot, response)| {
         let end = condition::expiry(&response.as_ref().ok()?.certificate, wall_ms)?;
-        Some(format!("that of {} {end}; replace that master", slot.name()))
+        Some(Code::CertificateExpiring.text(&format!("that of {} {end}", slot.name())))
     });
     // Any member can list them all.
     let Some(listed) = responses.into_iter().reduce(Result::or) else { return Ok(()) };
@@ -30,12 +31,15 @@ pub(super) async fn check(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result
     let expelled = owned.state.masters().find(|slot| slot.is_expelled);
     let finding = match masters.iter().find(is_missing).or(expelled) {
         Some(slot) if !slot.is_expelled && has_been_removed(&owned.session, slot).await => {
-            Some(format!("{} has been removed; {}", slot.name(), audit::remedy(owned.desired)))
+            let remedy = audit::remedy(owned.desired);
+            Some(Code::MasterUnrecorded.text(&format!("{} has been removed; {remedy}", slot.name())))
         }
-        Some(slot) => Some(format!("{} is no member; replace that master", slot.name())),
-        None => stale.first().map(|address| {
-            format!("the member at {address} has no server; replace or remove a master to drop it")
-        }),
+        Some(slot) => {
+            Some(Code::MasterNotMember.text(&format!("{} is no member; replace that master", slot.name())))
+        }
+        None => stale
+            .first()
+            .map(|address| Code::MemberStale.text(&format!("the member at {address} has no server"))),
     };
     let head = &mut owned.state.head;
     head.stale_members = stale;

@@ -1,11 +1,13 @@
 //! Finds the parts of a cluster's health that a poll of Kubernetes cannot tell.
 
+use std::collections::BTreeMap;
+
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::{Inspection, Kind, Listener, Role};
-use model::cluster::{skew::KubeVersion, support};
+use model::cluster::{finding::Code, skew::KubeVersion, support};
 use openstack_client::Collection;
 
-use super::etcd_health;
+use super::{address, etcd_health, etcd_space, objects};
 use crate::{
     base::text::summary,
     kubernetes::api::Api,
@@ -20,15 +22,25 @@ use crate::{
 /// A load balancer is busy for some seconds after each change, so this many rounds do not report it.
 const PATIENT_ROUNDS: u32 = 2;
 
-/// Updates the findings. `updated` is the result of this round's updates, and `api` is given if it is ready.
-/// Returns whether another round should follow soon.
+/// The reason for another round before the hourly one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outlook {
+    Settled,
+    /// A check has failed, or has found something that may end by itself.
+    Unsure,
+    /// A repair has further steps.
+    Repairing,
+}
+
+/// Updates the findings, and makes the repairs inside the cluster. `updated` is the result of this round's
+/// updates, and `api` is given if it is ready.
 pub(super) async fn check(
     owned: &mut OwnedCluster<'_>,
     inspection: &Inspection,
     updated: Result<(), Error>,
     api: Option<&Api<'_>>,
     rounds: u32,
-) -> bool {
+) -> Outlook {
     let is_patient = rounds < PATIENT_ROUNDS;
     let is_partial = check_resources(owned, inspection).await;
 
@@ -40,15 +52,30 @@ pub(super) async fn check(
         owned.state.head.note(BALANCER, balancer);
     }
     check_nodes(&mut owned.state, owned.desired, inspection);
+    note_causes(&mut owned.state, inspection, api.is_some());
 
+    let mut is_repairing =
+        owned.state.head.renewal.is_some() || (api.is_none() && inspection.repairs.iter().any(Result::is_ok));
     let mut updated = updated;
-    let mut of_etcd = Ok(());
+    // An API server that has restarted beside a full etcd does not get ready, but forwards ports.
+    let freed = async { etcd_space::keep_room(owned, &owned.api().await?).await };
+    let mut of_etcd = match Box::pin(freed).await {
+        Ok(has_acted) => {
+            is_repairing |= has_acted;
+            Ok(())
+        }
+        Err(_) if api.is_none() => Ok(()),
+        Err(error) => Err(error),
+    };
     if let Some(api) = api {
+        let restoring = Box::pin(objects::restore(owned, api)).await;
+        is_repairing |= matches!(restoring, Ok(true));
+        updated = updated.and(restoring.map(drop));
         updated = updated.and(check_network_policies(owned, api).await);
         updated = updated.and(check_version(owned, api).await);
         // etcd's members change while a master boots.
         if owned.state.masters().all(|slot| slot.boot != Boot::Waiting) {
-            of_etcd = etcd_health::check(owned, api).await;
+            of_etcd = etcd_health::check(owned, api).await.and(of_etcd);
         }
     }
     let describe = |result: &Result<(), Error>, failure: &str| match result {
@@ -57,7 +84,57 @@ pub(super) async fn check(
     };
     owned.state.head.note("warning.etcd", describe(&of_etcd, "its members could not be checked"));
     owned.state.head.note("warning.upkeep", describe(&updated, "an update is being retried"));
-    of_etcd.is_err() || updated.is_err() || is_partial || has_balancer_problem
+    if is_repairing {
+        Outlook::Repairing
+    } else if of_etcd.is_err() || updated.is_err() || is_partial || has_balancer_problem {
+        Outlook::Unsure
+    } else {
+        Outlook::Settled
+    }
+}
+
+/// The part of [`check`] that concerns the way to the API, etcd's space and deleted objects. The other
+/// findings would describe the operation's own work.
+pub(super) async fn check_in_operation(
+    owned: &mut OwnedCluster<'_>,
+    inspection: &Inspection,
+) -> Result<(), Error> {
+    let is_ready = owned.api_is_ready().await;
+    note_causes(&mut owned.state, inspection, is_ready);
+    let disabled = if is_ready { None } else { disabled_part(owned).await };
+    if disabled.is_some() || (inspection.balancer.is_none() && !inspection.is_transient) {
+        owned.state.head.note(BALANCER, disabled);
+    }
+    Box::pin(address::check(owned, inspection)).await?;
+    let api = owned.api().await?;
+    let is_full = owned.state.head.findings.contains_key(Code::EtcdFull.part());
+    if is_full || matches!(api.have_writes_stalled().await, Ok(true)) {
+        Box::pin(etcd_space::keep_room(owned, &api)).await?;
+    }
+    if is_ready {
+        Box::pin(objects::restore(owned, &api)).await?;
+    }
+    Ok(())
+}
+
+/// Stores one entry for each kind of cause.
+fn note_causes(state: &mut State, inspection: &Inspection, is_api_ready: bool) {
+    let mut texts: BTreeMap<Code, Vec<String>> = BTreeMap::new();
+    for cause in &inspection.causes {
+        texts.entry(cause.code).or_default().push(cause.text.clone());
+    }
+    let is_path_broken = inspection.api_port_without_address.is_some()
+        || inspection.balancer.is_some()
+        || inspection.repairs.iter().any(Result::is_ok)
+        || [BALANCER, ADDRESS].iter().any(|part| state.head.findings.contains_key(*part));
+    if texts.is_empty() && !is_api_ready && !is_path_broken {
+        let text = "the cloud shows nothing wrong with the masters or the way to them";
+        texts.insert(Code::MastersSilent, vec![text.to_owned()]);
+    }
+    let entry = |(code, texts): (Code, Vec<String>)| {
+        (code.part().to_owned(), code.text(&summary(texts.into_iter(), ", ")))
+    };
+    state.head.causes = texts.into_iter().map(entry).collect();
 }
 
 /// Returns whether a resource could not be read.
@@ -65,8 +142,8 @@ async fn check_resources(owned: &mut OwnedCluster<'_>, inspection: &Inspection) 
     let unrepaired = inspection.repairs.iter().filter_map(|result| result.as_ref().err());
     let mut problems = Vec::from_iter(unrepaired.map(ToString::to_string));
     let mut is_partial = inspection.is_partial;
-    if let Err(error) = check_address(owned, inspection).await {
-        problems.push(format!("the API's floating IP: {error}"));
+    if let Err(error) = Box::pin(address::check(owned, inspection)).await {
+        problems.push(error.to_string());
         is_partial = true;
     }
     let has_finding = is_partial || !problems.is_empty();
@@ -123,36 +200,10 @@ async fn check_network_policies(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> 
     Ok(())
 }
 
-/// An operator may have allocated the API's address again, which gives it an ID that the ledger lacks.
-async fn check_address(
-    owned: &mut OwnedCluster<'_>,
-    inspection: &Inspection,
-) -> Result<(), openstack_client::Error> {
-    let address = owned.state.endpoint().and_then(|endpoint| endpoint.floating.as_deref());
-    let Some((address, port)) = address.zip(inspection.api_port_without_address.as_deref()) else {
-        // An earlier finding stays while the port cannot be read.
-        if !inspection.is_partial {
-            owned.state.head.note(ADDRESS, None);
-        }
-        return Ok(());
-    };
-    let listed = Collection::FLOATING_IPS.list(&owned.session, &[("floating_ip_address", address)]).await?;
-    let lost = match listed.iter().find(|found| found["floating_ip_address"] == address) {
-        Some(found) if found["port_id"] == port => None,
-        Some(_) => Some(format!(
-            "the floating IP {address} does not lead to the API; associate it with the port {port}"
-        )),
-        None => Some(format!(
-            "the floating IP {address} was deleted; have an operator allocate it again for the port {port}"
-        )),
-    };
-    owned.state.head.note(ADDRESS, lost);
-    Ok(())
-}
-
 /// Names a part of the load balancer that a user has disabled.
 async fn disabled_part(owned: &OwnedCluster<'_>) -> Option<String> {
-    let disabled = |word: &str, id: &str| Some(format!("the {word} {id} is disabled; enable it"));
+    let disabled =
+        |word: &str, id: &str| Some(Code::BalancerDisabled.text(&format!("the {word} {id} is disabled")));
     let id = owned.state.ledger.live(&Role::Balancer)?.id.as_ref()?;
     let balancer = Collection::BALANCERS.show(&owned.session, id, "").await.ok()??;
     if balancer["admin_state_up"] == false {

@@ -1,12 +1,16 @@
 //! The owner's work on an idle cluster: it repairs drift, finishes or undoes the rest of an interrupted
-//! operation, and checks the `health`. A `resync` derives outdated records anew.
+//! operation, and checks the `health`. A `resync` derives outdated records anew. An operation keeps out none
+//! of the repairs that it may be waiting for.
 //!
 //! It may do all that the lower layers offer. But it deletes no node that has booted, and builds no server
 //! but that of a master whose predecessor an operation has deleted.
 
+pub(crate) mod address;
 pub(crate) mod condition;
 mod etcd_health;
+mod etcd_space;
 mod health;
+mod objects;
 pub(crate) mod resync;
 mod stopped_restore;
 
@@ -14,6 +18,7 @@ use drivers_core::{DesiredCluster, Error, limit};
 use infrastructure::{Change, Entry, Inspection, Role, State as EntryState, spec::Network};
 use model::cluster::adoption::Need;
 
+use self::health::Outlook;
 use crate::{
     base::{errors::require, settings::Settings, stage},
     definitions::{access, dual_stack},
@@ -35,9 +40,6 @@ const MAX_BACKOFF_MS: u64 = 3_600_000;
 const RETRY_ROUNDS: u32 = 20;
 /// The most passes of one round.
 const MAX_PASSES: usize = 4;
-
-/// While an operation waits for an API that is unreachable, the cloud is read this often.
-const REPAIR_MS: u64 = 10_000;
 
 /// Makes one round, and describes its repairs. If the cloud fails, the objects in the cluster are updated
 /// nevertheless.
@@ -70,16 +72,31 @@ pub(crate) async fn keep_up(
     result
 }
 
-/// Makes only a pass, for an operation that waits for the API. That operation neither begins nor stores its
+/// Makes the repairs that an operation may be waiting for. That operation neither begins nor stores its
 /// settings.
-pub(crate) async fn repair_access(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
+pub(crate) async fn repair_in_operation(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
     audit::require_current(owned).await?;
     // Without a configuration, a pass deletes everything.
     owned.state.require_config()?;
-    if !owned.state.head.has_settled_within(REPAIR_MS, owned.now_ms) {
-        owned.pass(Purpose::Upkeep).await?;
+    if !owned.state.head.initialized {
+        return Ok(());
     }
-    Ok(())
+    let inspection = inspect(owned, false).await?;
+    let is_unconfirmed = |entry: &Entry| matches!(entry.state, EntryState::Intended | EntryState::Created);
+    let is_rebuilding =
+        owned.state.ledger.entries().any(|entry| entry.role.node().is_none() && is_unconfirmed(entry));
+    if is_rebuilding || !inspection.missing.is_empty() || address::awaited_role(&owned.state).is_some() {
+        owned.pass(Purpose::Aside).await?;
+    }
+    let checked = Box::pin(health::check_in_operation(owned, &inspection)).await;
+    owned.save().await?;
+    checked
+}
+
+/// Repairs the parts of resources, and inspects the rest.
+async fn inspect(owned: &OwnedCluster<'_>, is_idle: bool) -> Result<Inspection, Error> {
+    let spec = owned.spec_of(&owned.state)?;
+    Ok(owned.reconciler().repair(&owned.owner, &spec, &owned.state.ledger, is_idle).await)
 }
 
 async fn make_round(owned: &mut OwnedCluster<'_>) -> Result<Vec<String>, Error> {
@@ -108,12 +125,12 @@ async fn make_round(owned: &mut OwnedCluster<'_>) -> Result<Vec<String>, Error> 
     if let Some(api) = &api {
         updated = updated.and(Box::pin(update_objects(owned.settings, api, &owned.state, owned.epoch)).await);
     }
-    let is_unsure = health::check(owned, &inspection, updated, api.as_ref(), rounds).await;
+    let outlook = Box::pin(health::check(owned, &inspection, updated, api.as_ref(), rounds)).await;
     let awaits_listener = owned.state.require_config()?.range_change.is_some();
 
-    let backoff_ms = if has_work {
+    let backoff_ms = if has_work || outlook == Outlook::Repairing {
         Some(BACKOFF_MS * u64::from(rounds.saturating_sub(QUICK_ROUNDS)))
-    } else if is_unsure || awaits_listener {
+    } else if outlook == Outlook::Unsure || awaits_listener {
         Some(BACKOFF_MS.saturating_mul(2_u64.saturating_pow(rounds)))
     } else {
         None
@@ -145,8 +162,8 @@ async fn keep_in_touch(owned: &mut OwnedCluster<'_>) -> Result<Vec<String>, Erro
 }
 
 async fn repair_drift(owned: &mut OwnedCluster<'_>, rounds: u32) -> Result<Inspection, Error> {
-    let spec = owned.spec_of(&owned.state)?;
-    let inspection = owned.reconciler().repair(&owned.owner, &spec, &owned.state.ledger, owned.now_ms).await;
+    let mut inspection = inspect(owned, true).await?;
+    inspection.missing.extend(address::awaited_role(&owned.state));
     if rounds.is_multiple_of(RETRY_ROUNDS) {
         let retries = Vec::from_iter(inspection.missing.iter().cloned().map(Change::Retry));
         owned.state.change(owned.now_ms, &retries)?;

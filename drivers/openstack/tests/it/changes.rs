@@ -125,6 +125,19 @@ async fn created(masters: u32, workers: u32) -> World {
 }
 
 #[tokio::test]
+async fn an_only_master_stays_if_the_type_of_its_next_boot_volume_has_no_quota() {
+    let mut world = World::new(1, 0).await;
+    world.desired.spec.docker_volume_size = Some(5);
+    label(&mut world.desired, "boot_volume_size", "5");
+    world.create().await.unwrap();
+    let servers = world.list("servers");
+    world.backend.cloud(|cloud| cloud.quotas.insert("gigabytes_fast", 4));
+    let refusal = world.change(|after| label(after, "boot_volume_type", "fast")).await.unwrap_err();
+    assert!(refusal.contains("5 gigabytes of the type fast (4 available)"), "{refusal}");
+    assert_eq!(world.list("servers"), servers);
+}
+
+#[tokio::test]
 async fn a_setting_replaces_exactly_the_nodes_that_boot_with_it() {
     let mut world = created(3, 1).await;
     world.desired.groups.push(group(3, "pool", 1));

@@ -383,21 +383,15 @@ async fn a_lost_write_at_any_point_leaves_no_duplicate() {
 }
 
 #[tokio::test]
-async fn a_repair_of_access_restores_rules_at_intervals_and_adds_no_node() {
+async fn a_repair_in_an_operation_restores_rules_and_adds_no_node() {
     let mut world = World::new(1, 1).await;
     world.create().await.unwrap();
     world.desired.groups[1].node_count = 2;
-    for (pause_ms, is_repaired) in [(10_000, true), (1000, false), (9000, true)] {
-        world.backend.cloud(|cloud| cloud.retain_rules(|rule| rule["port_range_min"] != 6443));
-        world.store.log().now_ms += pause_ms;
-        // The second poll finds that the repair has settled.
-        for _ in 0..2 {
-            world.driver.upkeep().unwrap().repair_access(1, &world.desired).await.unwrap();
-        }
-        let groups = world.list("security_groups");
-        let mut rules = groups.iter().filter_map(|group| group["security_group_rules"].as_array()).flatten();
-        assert_eq!(rules.any(|rule| rule["port_range_min"] == 6443), is_repaired, "after {pause_ms} ms");
-    }
+    world.backend.cloud(|cloud| cloud.retain_rules(|rule| rule["port_range_min"] != 6443));
+    world.driver.upkeep().unwrap().repair_in_operation(1, &world.desired).await.unwrap();
+    let groups = world.list("security_groups");
+    let mut rules = groups.iter().filter_map(|group| group["security_group_rules"].as_array()).flatten();
+    assert!(rules.any(|rule| rule["port_range_min"] == 6443));
     assert_eq!(world.list("servers").len(), 2);
 }
 

@@ -27,10 +27,15 @@ pub struct Tls {
 impl Tls {
     /// Issues a certificate for this address from a CA, and accepts the clients of that CA.
     pub fn issue(ca_certificate: &str, ca_key: &str, address: IpAddr) -> Result<Self, Error> {
+        Self::issue_for_all(ca_certificate, ca_key, &[address.to_string()])
+    }
+
+    /// The same for several addresses or names.
+    pub fn issue_for_all(ca_certificate: &str, ca_key: &str, names: &[String]) -> Result<Self, Error> {
         let issue = || {
             let issuer = Issuer::from_ca_cert_pem(ca_certificate, KeyPair::from_pem(ca_key)?)?;
             let key = KeyPair::generate()?;
-            let certificate = CertificateParams::new([address.to_string()])?.signed_by(&key, &issuer)?;
+            let certificate = CertificateParams::new(names)?.signed_by(&key, &issuer)?;
             Ok(Self {
                 certificate: certificate.pem(),
                 key: key.serialize_pem(),
@@ -38,7 +43,7 @@ impl Tls {
             })
         };
         issue().map_err(|error: rcgen::Error| {
-            Error::Setup(format!("failed to issue a certificate for {address}: {error}"))
+            Error::Setup(format!("failed to issue a certificate for {names:?}: {error}"))
         })
     }
 

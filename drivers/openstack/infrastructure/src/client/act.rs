@@ -3,8 +3,16 @@
 use openstack_client::{Collection, Error, Removal, neutron, nova};
 use serde_json::json;
 
-use super::{Client, body::Inputs};
-use crate::{ledger::Entry, plan::Action, role::Kind, spec::Spec};
+use super::{
+    Client,
+    body::{self, Inputs},
+};
+use crate::{
+    ledger::Entry,
+    plan::Action,
+    role::{Kind, Role},
+    spec::Spec,
+};
 
 /// The most ports that a refused deletion names.
 const MAX_NAMED_PORTS: usize = 5;
@@ -52,6 +60,38 @@ impl Client<'_> {
             }
             Action::DetachSubnet(subnet) => {
                 collection.put(session, id, "/remove_router_interface", &json!({"subnet_id": subnet})).await
+            }
+            Action::SetGateway(network) => {
+                let body = json!({"router": {"external_gateway_info": {"network_id": network}}});
+                collection.put(session, id, "", &body).await
+            }
+            Action::SetGroups(groups) => {
+                collection.put(session, id, "", &json!({"port": {"security_groups": groups}})).await
+            }
+            Action::SetAddressPair(address) => {
+                let body = json!({"port": {"allowed_address_pairs": [{"ip_address": address}]}});
+                collection.put(session, id, "", &body).await
+            }
+            // Octavia refuses a second of each of these three, so a late call is harmless.
+            Action::AddListener { settings, subnet } => {
+                let mut listener = body::listener(settings, &self.name(&Role::Balancer), subnet);
+                listener["loadbalancer_id"] = id.into();
+                Collection::LISTENERS.create(session, listener, json!({})).await.map(drop)
+            }
+            Action::AddPool { settings, listener } => {
+                let mut pool = body::pool(settings, &self.name(&Role::Balancer));
+                pool["listener_id"] = listener.as_str().into();
+                Collection::POOLS.create(session, pool, json!({})).await.map(drop)
+            }
+            Action::AddMonitor { pool } => {
+                // A provider may show members as unmonitored although their pool has a monitor.
+                let shown = Collection::POOLS.show(session, pool, "").await?;
+                if shown.is_none_or(|shown| shown["healthmonitor_id"].is_string()) {
+                    return Ok(());
+                }
+                let mut monitor = body::monitor();
+                monitor["pool_id"] = pool.as_str().into();
+                Collection::MONITORS.create(session, monitor, json!({})).await.map(drop)
             }
             Action::Associate(port) => {
                 collection.put(session, id, "", &json!({"floatingip": {"port_id": port}})).await

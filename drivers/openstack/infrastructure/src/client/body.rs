@@ -78,13 +78,18 @@ impl Client<'_> {
             Role::Balancer => {
                 let balancer = spec.balancer.as_ref()?;
                 let subnet = inputs.get(&Role::Subnet)?;
+                let mut listener = listener(balancer, &name, subnet.address.as_ref()?);
+                listener["default_pool"] = pool(balancer, &name);
+                if balancer.monitor {
+                    listener["default_pool"]["healthmonitor"] = monitor();
+                }
                 json!({
                     "name": name,
                     "description": mark,
                     "tags": [self.tag()],
                     "vip_subnet_id": subnet.id,
                     "provider": balancer.provider,
-                    "listeners": [listener(balancer, &name, subnet.address.as_ref()?)],
+                    "listeners": [listener],
                     "vip_address": spec.balancer_address,
                     "flavor_id": balancer.flavor,
                 })
@@ -208,7 +213,10 @@ fn port(spec: &Spec, role: &Role, node: &Node, inputs: &Inputs) -> Option<Value>
     }
     let network = inputs.get(&Role::Network)?;
     let subnets = [inputs.get(&Role::Subnet)?].into_iter().chain(inputs.get(&Role::Ipv6Subnet));
-    let fixed_ips: Value = subnets.map(|subnet| json!({"subnet_id": subnet.id})).collect();
+    let mut fixed_ips: Value = subnets.map(|subnet| json!({"subnet_id": subnet.id})).collect();
+    if let Some(address) = &node.pinned_address {
+        fixed_ips[0]["ip_address"] = address.as_str().into();
+    }
     let virtual_ip =
         spec.balancer_address.as_ref().or_else(|| inputs.get(&Role::VirtualIp)?.address.as_ref());
     let has_pair = spec.port_security && node.tier == Tier::Masters && spec.wants(&Role::VirtualIp);
@@ -226,25 +234,24 @@ fn port(spec: &Spec, role: &Role, node: &Node, inputs: &Inputs) -> Option<Value>
     }))
 }
 
-fn listener(balancer: &Balancer, name: &str, subnet: &String) -> Value {
+pub(super) fn pool(balancer: &Balancer, name: &str) -> Value {
+    json!({"name": name, "protocol": "TCP", "lb_algorithm": balancer.algorithm})
+}
+
+pub(super) fn monitor() -> Value {
+    json!({"type": "TCP", "delay": 5, "timeout": 5, "max_retries": 5})
+}
+
+pub(super) fn listener(balancer: &Balancer, name: &str, subnet: &String) -> Value {
     let is_restricted = !balancer.allowed_cidrs.is_empty() && !balancer.is_ovn();
     let allowed =
         is_restricted.then(|| balancer.allowed_cidrs.iter().chain([subnet]).collect::<BTreeSet<_>>());
-    let monitor =
-        balancer.monitor.then(|| json!({"type": "TCP", "delay": 5, "timeout": 5, "max_retries": 5}));
-    let pool = without_nulls(json!({
-        "name": name,
-        "protocol": "TCP",
-        "lb_algorithm": balancer.algorithm,
-        "healthmonitor": monitor,
-    }));
     let idle_ms = (!balancer.is_ovn()).then_some(IDLE_MS);
     without_nulls(json!({
         "name": name,
         "protocol": "TCP",
         "protocol_port": balancer.port,
         "allowed_cidrs": allowed,
-        "default_pool": pool,
         "timeout_client_data": idle_ms,
         "timeout_member_data": idle_ms,
     }))

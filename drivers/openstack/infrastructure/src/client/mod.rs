@@ -7,6 +7,7 @@ mod listener;
 mod observe;
 mod parse;
 mod strays;
+mod volume_types;
 mod wire;
 
 use futures::future::join_all;

@@ -163,10 +163,17 @@ impl Client<'_> {
         Ok(ports)
     }
 
-    /// Adds the pool of the listener on `port`, if there is one.
+    /// Adds the pool of the listener on `port`, or notes which of the two is missing.
     async fn read_pool(&self, balancer: &mut Resource, port: u16) -> Result<(), Error> {
         let listener = Listener::find(self.session, &balancer.id, port).await?;
-        let Some(pool) = listener.and_then(|listener| listener.default_pool_id) else { return Ok(()) };
+        let Some(listener) = listener else {
+            balancer.parts = Parts::NoListener;
+            return Ok(());
+        };
+        let Some(pool) = listener.default_pool_id else {
+            balancer.parts = Parts::NoPool { listener: listener.id };
+            return Ok(());
+        };
         let listed = Collection::POOLS.children(self.session, &pool, "members").await?;
         let members = parse::members(&wire::read_all(&listed));
         balancer.parts = Parts::Pool { id: pool, members };
@@ -174,7 +181,7 @@ impl Client<'_> {
     }
 
     /// Octavia does not report its usage.
-    async fn quotas(&self) -> Quotas {
+    pub(crate) async fn quotas(&self) -> Quotas {
         let (nova, cinder, neutron) =
             tokio::join!(self.limits(Target::NOVA), self.limits(Target::CINDER), self.network_quotas());
         let mut quotas = Quotas::default();

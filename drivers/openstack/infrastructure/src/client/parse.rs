@@ -43,7 +43,13 @@ pub(super) fn resource(kind: Kind, found: &wire::Resource, tag: &str) -> Option<
         lacks_port_security: found.port_security_enabled.value() == Some(false),
         has_routes: !found.routes.items().is_empty(),
         blocks_egress: group_blocks_egress(found),
-        security_groups: found.security_groups.items().len(),
+        lacks_gateway: found.lacks_gateway,
+        is_disabled: found.admin_state_up.value() == Some(false),
+        security_groups: found
+            .security_groups
+            .get()
+            .map(|groups| groups.iter().filter_map(wire::Text::non_empty).collect()),
+        lacks_address_pairs: found.allowed_address_pairs.get().is_some_and(Vec::is_empty),
         claim: Claim::Unchecked,
     })
 }
@@ -130,7 +136,9 @@ pub(super) fn members(found: &[wire::Member]) -> BTreeMap<(String, u16), Member>
         };
         let is_disabled = member.admin_state_up.value() == Some(false) || member.weight.value() == Some(0);
         let subnet = member.subnet_id.non_empty();
-        members.insert((address, port), Member { subnet, health, is_disabled, is_ours: false });
+        let is_unmonitored = member.operating_status.is("NO_MONITOR");
+        members
+            .insert((address, port), Member { subnet, health, is_disabled, is_unmonitored, is_ours: false });
     }
     members
 }

@@ -17,7 +17,7 @@ pub(crate) fn check_balancer<'a>(
 ) -> Result<(), Objection> {
     let Some(settings) = &spec.balancer else { return Ok(()) };
     let missing = |resource: &str| {
-        Objection::Final(format!("{resource} does not exist; it is created again while the cluster is idle"))
+        Objection::Final(format!("{resource} does not exist; wait until it has been created again"))
     };
     if settings.is_virtual_ip {
         return match read(ledger.live(&Role::VirtualIp), observation)? {
@@ -30,15 +30,20 @@ pub(crate) fn check_balancer<'a>(
     };
     let members = match (health, parts) {
         (Health::Ready, Parts::Pool { members, .. }) => members,
+        (Health::Ready, _) => {
+            return Err(Objection::Transient(format!(
+                "the load balancer {id} has lost its listener or its pool"
+            )));
+        }
         (Health::Busy(status), _) => {
             return Err(Objection::Transient(format!("the load balancer {id} is {status}")));
         }
         (Health::Deleting, _) => {
             return Err(Objection::Transient(format!("the load balancer {id} is being deleted")));
         }
-        (Health::Failed(_) | Health::Ready, _) => {
+        (Health::Failed(_), _) => {
             return Err(Objection::Final(format!(
-                "the load balancer {id} is in ERROR or has lost its pool; have an operator fail it over, or \
+                "the load balancer {id} is in ERROR; have an operator fail it over, or \
                  delete it with --cascade to get a new one with the same address"
             )));
         }

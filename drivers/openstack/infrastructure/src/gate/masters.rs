@@ -12,7 +12,7 @@ use super::{Objection, balancer::check_balancer, quota::check_quota, read};
 use crate::{
     ledger::{Entry, Ledger},
     observation::{Health, Observation, Resource},
-    role::{Kind, Role},
+    role::Role,
     spec::{NodeId, Spec, Tier},
 };
 
@@ -128,8 +128,7 @@ impl<'a> Review<'a> {
         let own_roles = self.replaced.iter().flat_map(|node| Role::of_node(node));
         for role in own_roles.flat_map(|role| self.request.after.prerequisites(&role)) {
             let exists = self.live(&role)?.is_some();
-            let is_irreplaceable = matches!(role, Role::Network | Role::Subnet | Role::Ipv6Subnet)
-                || (self.is_permanent && role.kind() == Kind::Port);
+            let is_irreplaceable = matches!(role, Role::Network | Role::Subnet | Role::Ipv6Subnet);
             if is_serving && is_irreplaceable && !exists {
                 return Err(Objection::Final(format!("the {role} does not exist")));
             }
@@ -156,7 +155,8 @@ impl<'a> Review<'a> {
             let port = self.live(&Role::Port((*node).clone()))?;
             // A port that is kept also keeps the groups that its user has added.
             let has_own_rules = port.is_some_and(|port| {
-                port.lacks_port_security || (self.is_permanent && port.security_groups > 1)
+                let has_further_groups = port.security_groups.as_ref().is_some_and(|groups| groups.len() > 1);
+                port.lacks_port_security || (self.is_permanent && has_further_groups)
             });
             if !has_own_rules {
                 self.check_way_out(&Role::SecurityGroup(Tier::Masters), "egress rule for TCP")?;

@@ -57,6 +57,13 @@ pub(crate) fn check(action: &Action, entry: &Entry, ledger: &Ledger, observation
     };
     match (action, &resource.parts) {
         (Action::Create(_) | Action::AddRules(_) | Action::AttachSubnet(_), _) => Verdict::Permit,
+        (Action::AddListener { .. } | Action::AddPool { .. } | Action::AddMonitor { .. }, _) => {
+            Verdict::Permit
+        }
+        // Each of these would replace what a user has set.
+        (Action::SetGateway(_), _) => permit_if(resource.lacks_gateway),
+        (Action::SetGroups(_), _) => permit_if(resource.security_groups.as_ref().is_some_and(Vec::is_empty)),
+        (Action::SetAddressPair(_), _) => permit_if(resource.lacks_address_pairs),
         (Action::Associate(_), _) => permit_if(resource.port.is_none()),
         (Action::DeleteRule(id), Parts::Rules(rules)) => {
             permit_if(rules.iter().any(|rule| rule.id == *id && rule.is_ours))

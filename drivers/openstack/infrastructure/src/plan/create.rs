@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Planner, Usable, delete::PATIENCE_MS, priority};
+use super::{Action, Planner, REFUSED_FOR_GOOD_MS, Usable, delete::PATIENCE_MS, priority};
 use crate::{
     ledger::{Change, Entry, InvalidChange, State},
-    observation::{Parts, Resource},
+    observation::{Parts, Presence, Resource},
     role::{Kind, Role},
     spec::{NodeId, Spec, Tier},
 };
@@ -62,11 +62,20 @@ impl Planner<'_> {
         let mut roles = BTreeSet::new();
         for entry in self.ledger.entries().filter(|entry| entry.is_leaving()) {
             let is_unique = matches!(entry.role.kind(), Kind::Subnet | Kind::FloatingIp | Kind::Balancer);
-            if is_unique || self.is_in_the_way(spec, entry) {
+            if (is_unique && !self.is_stuck_elsewhere(entry)) || self.is_in_the_way(spec, entry) {
                 roles.insert(entry.role.clone());
             }
         }
         roles
+    }
+
+    /// Whether this is a floating IP that the cloud does not delete, on a port that its node no longer has.
+    fn is_stuck_elsewhere(&self, entry: &Entry) -> bool {
+        let Role::Address(node) = &entry.role else { return false };
+        let Presence::Present(address) = self.presence(entry) else { return false };
+        let port = self.ledger.live(&Role::Port(node.clone()));
+        self.age_ms(entry.changed_ms) >= REFUSED_FOR_GOOD_MS
+            && port.is_some_and(|port| port.id != address.port)
     }
 
     /// Whether a condemned server has its successor's port or, unless its deletion is stuck, the host that a

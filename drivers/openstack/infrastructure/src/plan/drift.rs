@@ -1,23 +1,24 @@
-//! Creates and repairs the parts that have no entries: the router's interface, rules, pool members, and the
-//! targets of floating IPs.
+//! Creates and repairs the parts that have no entries: the router's interface and gateway, rules, the
+//! ports' security groups, the load balancer's listener, pool and members, and the targets of floating IPs.
 //!
 //! A part is changed only if everything that it should contain has been observed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Action, Planner, Usable};
 use crate::{
     ledger::State,
-    observation::{Health, Parts, Permission, Presence, Remote},
+    observation::{Health, Member, Parts, Permission, Presence, Remote},
     role::Role,
-    spec::{Rule, Source, Spec, Tier},
+    spec::{Node, NodeId, Rule, Source, Spec, Tier},
 };
 
 const SUBNETS: [Role; 2] = [Role::Subnet, Role::Ipv6Subnet];
 
 impl Planner<'_> {
-    /// With `retries`, members in `ERROR` are requested again. An operation would never end if it did that.
-    pub(super) fn repair(&mut self, spec: &Spec, retries: bool) {
+    /// Only if the cluster `is_idle` does it make the calls that may have no effect, as for a member in
+    /// `ERROR`. An operation would never end if it repeated those.
+    pub(super) fn repair(&mut self, spec: &Spec, is_idle: bool) {
         let unattached =
             SUBNETS.iter().filter(|role| !self.is_attached(role)).find_map(|role| self.usable(role));
         if let Some(router) = self.usable(&Role::Router)
@@ -28,7 +29,11 @@ impl Planner<'_> {
         for tier in [Tier::Masters, Tier::Workers] {
             self.repair_rules(spec, tier);
         }
-        self.repair_members(spec, retries);
+        self.repair_gateway(spec);
+        for (id, node) in &spec.nodes {
+            self.repair_port(spec, id, node);
+        }
+        self.repair_balancer(spec, is_idle);
         if !self.is_starting || !spec.wants(&Role::Router) || self.is_routed() {
             self.repair_address(&Role::BalancerAddress, &spec.api_role());
         }
@@ -83,16 +88,76 @@ impl Planner<'_> {
         }
     }
 
-    fn repair_members(&mut self, spec: &Spec, retries: bool) {
+    /// A cluster whose API has no floating IP may have been cut off on purpose.
+    fn repair_gateway(&mut self, spec: &Spec) {
+        let Some(Usable { serial, resource: router }) = self.usable(&Role::Router) else { return };
+        let is_public = match &spec.balancer {
+            Some(balancer) => balancer.floating_ip,
+            None => spec.masters().any(|master| spec.wants(&Role::Address(master.clone()))),
+        };
+        if router.lacks_gateway && is_public {
+            self.act(&Role::Router, serial, Action::SetGateway(spec.external_network.clone()));
+        }
+    }
+
+    /// A port with other groups or pairs keeps them: adding ours could open what its user has closed.
+    fn repair_port(&mut self, spec: &Spec, id: &NodeId, node: &Node) {
+        let role = Role::Port(id.clone());
+        let Some(Usable { serial, resource: port }) = self.usable(&role) else { return };
+        if !spec.port_security || port.lacks_port_security {
+            return;
+        }
+        if port.security_groups.as_ref().is_some_and(Vec::is_empty)
+            && let Some(own) = self.usable(&Role::SecurityGroup(node.tier))
+        {
+            // The user's further groups may have been deleted since.
+            self.act(&role, serial, Action::SetGroups(vec![own.resource.id.clone()]));
+        }
+        let holds_virtual_ip = node.tier == Tier::Masters && spec.wants(&Role::VirtualIp);
+        if holds_virtual_ip
+            && port.lacks_address_pairs
+            && let Some(address) = &spec.balancer_address
+        {
+            self.act(&role, serial, Action::SetAddressPair(address.clone()));
+        }
+    }
+
+    /// Octavia takes one change at a time, so each pass restores the next part.
+    fn repair_balancer(&mut self, spec: &Spec, is_idle: bool) {
         let Some(settings) = &spec.balancer else { return };
         let Some(Usable { serial, resource: balancer }) = self.usable(&Role::Balancer) else { return };
-        let Parts::Pool { id, members: observed } = &balancer.parts else {
-            self.problem(&Role::Balancer, format!("{} has lost its pool", balancer.id));
-            return;
+        let settings = settings.clone();
+        let action = match &balancer.parts {
+            Parts::NoListener => {
+                let subnet = self.usable(&Role::Subnet).and_then(|subnet| subnet.resource.address.clone());
+                subnet.map(|subnet| Action::AddListener { settings, subnet })
+            }
+            Parts::NoPool { listener } => Some(Action::AddPool { settings, listener: listener.clone() }),
+            Parts::Pool { id, members } => {
+                let is_unmonitored =
+                    !members.is_empty() && members.values().all(|member| member.is_unmonitored);
+                let adds_monitor = is_idle && settings.monitor && is_unmonitored;
+                let monitor = adds_monitor.then(|| Action::AddMonitor { pool: id.clone() });
+                self.change_of_members(spec, settings.port, id, members, is_idle).or(monitor)
+            }
+            _ => None,
         };
-        let Some(members) = self.wanted_members(spec, settings.port) else { return };
+        if let Some(action) = action {
+            self.act(&Role::Balancer, serial, action);
+        }
+    }
+
+    fn change_of_members(
+        &self,
+        spec: &Spec,
+        api_port: u16,
+        pool: &str,
+        observed: &BTreeMap<(String, u16), Member>,
+        retries: bool,
+    ) -> Option<Action> {
+        let members = self.wanted_members(spec, api_port)?;
         if members.is_empty() {
-            return;
+            return None;
         }
         let mut foreign = BTreeSet::new();
         let mut has_obsolete = false;
@@ -108,12 +173,10 @@ impl Planner<'_> {
             None => true,
         };
         if !has_obsolete && !members.iter().any(needs_request) {
-            return;
+            return None;
         }
-        let Some(subnet) = self.usable(&Role::Subnet) else { return };
-        let action =
-            Action::SetMembers { pool: id.clone(), subnet: subnet.resource.id.clone(), members, foreign };
-        self.act(&Role::Balancer, serial, action);
+        let subnet = self.usable(&Role::Subnet)?.resource.id.clone();
+        Some(Action::SetMembers { pool: pool.to_owned(), subnet, members, foreign })
     }
 
     /// The addresses and ports to which the pool should forward; `None` if a master's port was not observed.

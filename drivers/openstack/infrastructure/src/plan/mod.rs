@@ -9,6 +9,7 @@ mod drift;
 mod priority;
 pub(crate) mod quota;
 mod review;
+pub(crate) mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,9 +19,11 @@ use crate::{
     observation::{Health, Observation, Permission, Presence, Resource},
     report::{Problem, Report},
     role::Role,
-    spec::Spec,
+    spec::{Balancer, Spec},
 };
 
+/// A deletion is refused for some seconds after that of the resource's server. Later, a user is in the way.
+pub(crate) const REFUSED_FOR_GOOD_MS: u64 = 30_000;
 /// The most calls that a pass makes to one service.
 const BATCH: usize = 200;
 
@@ -39,6 +42,24 @@ pub(crate) enum Action {
     /// Gives a router an interface on this subnet.
     AttachSubnet(String),
     DetachSubnet(String),
+    /// Connects a router to this external network.
+    SetGateway(String),
+    /// Puts a port into these security groups.
+    SetGroups(Vec<String>),
+    /// Lets a port send from this address too.
+    SetAddressPair(String),
+    /// Gives a load balancer the API's listener. `subnet` is the range of the nodes.
+    AddListener {
+        settings: Balancer,
+        subnet: String,
+    },
+    AddPool {
+        settings: Balancer,
+        listener: String,
+    },
+    AddMonitor {
+        pool: String,
+    },
     /// Points a floating IP at this port.
     Associate(String),
     SetMembers {
@@ -96,9 +117,10 @@ pub(crate) fn plan_repairs(
     ledger: &Ledger,
     observation: &Observation,
     now_ms: u64,
+    is_idle: bool,
 ) -> (Vec<Call>, Vec<Problem>) {
     let mut planner = Planner::new(Some(spec), ledger, observation, now_ms);
-    planner.repair(spec, true);
+    planner.repair(spec, is_idle);
     (planner.actions.into_values().flatten().collect(), planner.problems)
 }
 

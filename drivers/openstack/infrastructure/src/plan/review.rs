@@ -7,7 +7,7 @@ use crate::{
     ledger::{Change, Entry, InvalidChange, State},
     observation::{Health, Presence},
     role::{Kind, Role},
-    spec::Tier,
+    spec::{Spec, Tier},
 };
 
 /// An intent whose resource has not appeared after this time is given up. That is safe at any time; a shorter
@@ -198,6 +198,12 @@ impl Planner<'_> {
             }),
             // Neutron deletes a SLAAC subnet that ports use, and gives them addresses of a new one.
             Role::Router | Role::ServerGroup(_) | Role::Ipv6Subnet => true,
+            Role::SecurityGroup(_) if self.spec.is_some_and(Spec::has_all_rules) => true,
+            // Its floating IP outlives it, and is associated with the new one.
+            Role::Port(node) if self.spec.is_some_and(|spec| spec.is_permanent(node)) => {
+                let server = Role::Server(node.clone());
+                self.ledger.entries().all(|entry| entry.role != server || entry.id.is_none())
+            }
             _ => !is_used,
         }
     }

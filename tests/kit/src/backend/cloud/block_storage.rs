@@ -113,6 +113,11 @@ impl Cloud {
                 "maxTotalVolumes": -1, "totalVolumesUsed": self.resources.list("volumes").len(),
                 "maxTotalVolumeGigabytes": quota, "totalGigabytesUsed": used(self),
             }}})),
+            ("GET", ["os-quota-sets", _]) => {
+                let unused =
+                    |(name, limit): (&&str, &u64)| (name.to_string(), json!({"limit": limit, "in_use": 0}));
+                looked(json!({"quota_set": self.quotas.iter().map(unused).collect::<Value>()}))
+            }
             ("GET", ["os-availability-zone"]) => self.list_zones(),
             _ => return None,
         })

@@ -1,15 +1,49 @@
 //! The listeners of load balancers. Each load balancer has one with its own ID and status, and may have a
-//! second that its user has added.
+//! second that its user has added. Its field `lacks` lists the parts that a user has deleted.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
-use super::{Cloud, CloudRequest, Service::Octavia, response::Reply};
+use super::{Cloud, CloudRequest, Service::Octavia, response::Reply, text};
 use crate::backend::world::looked;
 
 /// Ends the IDs of the listener and the pool that a user has added.
 pub(super) const OF_USER: &str = "-of-user";
 
+pub(super) fn lacks(balancer: &Value, part: &str) -> bool {
+    balancer["lacks"][part] == true
+}
+
 impl Cloud {
+    /// Deletes the `listener`, the `pool` or the `healthmonitor` of the first load balancer. The pool takes
+    /// its members and its monitor with it, and nothing leads to a pool without its listener.
+    pub fn delete_balancer_part(&mut self, part: &str) -> Option<()> {
+        let balancer = self.resources.all("loadbalancers").first_mut()?;
+        for part in ["listener", "pool", "healthmonitor"].into_iter().skip_while(|other| *other != part) {
+            balancer["lacks"][part] = true.into();
+        }
+        if lacks(balancer, "pool") {
+            balancer["members"] = json!([]);
+        }
+        Some(())
+    }
+
+    fn create_balancer_part(&mut self, part: &str, parent: &str, body: &Value) -> Option<Reply> {
+        let id = text(&body[part], parent);
+        let balancer = self.resources.find_mut("loadbalancers", id)?;
+        if balancer["provisioning_status"] != "ACTIVE" || !lacks(balancer, part) {
+            return Some(
+                Octavia.error(409, &format!("Load Balancer {id} is immutable, or has that {part}.")),
+            );
+        }
+        balancer["lacks"][part] = false.into();
+        if part == "listener" {
+            balancer["listeners"][0] = body[part].clone();
+        }
+        let mut reply = self.transition("loadbalancers", id, ["PENDING_UPDATE", "ACTIVE"]);
+        reply.0.body = json!({part: {"id": id}});
+        Some(reply)
+    }
+
     /// Gives the first load balancer a second listener and pool, as a tenant would for an ingress. Both are
     /// listed first, and the pool's members are the load balancer's `members_of_user`.
     pub fn add_user_pool(&mut self) -> Option<()> {
@@ -42,9 +76,25 @@ impl Cloud {
                         added["protocol_port"] = 443.into();
                         listeners.push(added);
                     }
-                    listeners.push(own);
+                    if lacks(balancer, "pool") {
+                        own["default_pool_id"] = Value::Null;
+                    }
+                    listeners.extend((!lacks(balancer, "listener")).then_some(own));
                 }
                 looked(json!({"listeners": listeners}))
+            }
+            ("POST", ["lbaas", "listeners"]) => {
+                self.create_balancer_part("listener", "loadbalancer_id", &request.body)?
+            }
+            ("POST", ["lbaas", "pools"]) => {
+                self.create_balancer_part("pool", "listener_id", &request.body)?
+            }
+            ("POST", ["lbaas", "healthmonitors"]) => {
+                self.create_balancer_part("healthmonitor", "pool_id", &request.body)?
+            }
+            ("GET", ["lbaas", "pools", id]) => {
+                let has_monitor = !lacks(self.resources.find("loadbalancers", id)?, "healthmonitor");
+                looked(json!({"pool": {"id": id, "healthmonitor_id": has_monitor.then_some(id)}}))
             }
             ("PUT", ["lbaas", "listeners", id]) => {
                 let balancer = self.resources.find_mut("loadbalancers", id)?;

@@ -42,8 +42,10 @@ impl Cloud {
                 Some(changed(id))
             }
             ("POST", [kind]) => self.create_in_neutron(&kind.replace('-', "_"), body),
-            ("PUT", ["routers", id]) => {
-                self.resources.find_mut("routers", id)?["routes"] = body["router"]["routes"].clone();
+            ("PUT", [kind @ ("routers" | "ports"), id]) => {
+                let kind = if *kind == "ports" { "ports" } else { "routers" };
+                let resource = self.resources.find_mut(kind, id)?.as_object_mut()?;
+                resource.extend(body[kind.trim_end_matches('s')].as_object()?.clone());
                 Some(changed(id))
             }
             ("PUT", ["routers", id, action]) => Some(
@@ -105,6 +107,9 @@ impl Cloud {
                 return Some(
                     Neutron.error(400, "Port security must be enabled in order to use security groups."),
                 );
+            }
+            "ports" if self.has_port(|old| has_same_address(old, &new)) => {
+                return Some(Neutron.error(409, "IP address already allocated in subnet."));
             }
             "ports" => ("port", self.add_port(new)),
             "security_groups" => {
@@ -267,6 +272,10 @@ impl Cloud {
         }
         None
     }
+}
+
+fn has_same_address(old: &Value, new: &Value) -> bool {
+    new["fixed_ips"][0]["ip_address"].is_string() && old["fixed_ips"][0] == new["fixed_ips"][0]
 }
 
 fn subnet_of(port: &Value) -> &str {

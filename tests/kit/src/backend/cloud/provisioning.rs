@@ -217,7 +217,15 @@ impl Cloud {
             self.resources.find_mut("loadbalancers", id).filter(|balancer| balancer["pools"].is_array())?;
         let status = text(balancer, "provisioning_status");
         Some(match (request.method(), path[1]) {
-            ("GET", "pools") => looked(json!({"members": balancer[field]})),
+            ("GET", "pools") => {
+                let mut members = balancer[field].clone();
+                if super::listeners::lacks(balancer, "healthmonitor") {
+                    for member in members.as_array_mut()? {
+                        member["operating_status"] = "NO_MONITOR".into();
+                    }
+                }
+                looked(json!({"members": members}))
+            }
             ("PUT", "pools") if status == "ACTIVE" => {
                 let mut members = request.body["members"].clone();
                 for member in

@@ -50,6 +50,18 @@ pub fn member_list<'a>(addresses: impl IntoIterator<Item = &'a str>) -> Value {
     json!({"members": Value::from_iter(addresses.into_iter().map(member))})
 }
 
+/// Returns the status of a member whose file and data take these percentages of its quota.
+pub fn status(size: u64, in_use: u64, has_alarm: bool) -> Value {
+    let bytes = |percent: u64| (percent << 20).to_string();
+    json!({
+        "header": {"member_id": "1", "revision": "1"},
+        "dbSize": bytes(size),
+        "dbSizeInUse": bytes(in_use),
+        "dbSizeQuota": bytes(100),
+        "errors": Vec::from_iter(has_alarm.then_some("alarm:NOSPACE")),
+    })
+}
+
 /// Connects a request for a pod's `portforward` to `etcd`. Returns `None` if it is no WebSocket handshake.
 pub fn forward_port(head: Parts, etcd: DuplexStream) -> Option<Response<Body>> {
     let key = derive_accept_key(head.headers.get("sec-websocket-key")?.as_bytes());

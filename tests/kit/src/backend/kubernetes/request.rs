@@ -28,6 +28,8 @@ const RESOURCES: &[Resource] = &[
     Resource { api_version: "v1", kind: "ReplicationController", plural: "replicationcontrollers" },
     Resource { api_version: "v1", kind: "Secret", plural: "secrets" },
     Resource { api_version: "v1", kind: "Service", plural: "services" },
+    Resource { api_version: "v1", kind: "ServiceAccount", plural: "serviceaccounts" },
+    Resource { api_version: "coordination.k8s.io/v1", kind: "Lease", plural: "leases" },
     Resource {
         api_version: ADMISSION,
         kind: "MutatingWebhookConfiguration",

@@ -20,6 +20,10 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
+mod maintenance;
+
+pub use maintenance::{Alarm, AlarmKind, Status};
+
 use super::{Client, error::CallError};
 use crate::docker::transport;
 
@@ -84,6 +88,10 @@ async fn driving<T>(
 
 impl Etcd<'_> {
     async fn call(&self, path: &str, request: &Value) -> Result<Messages, Error> {
+        self.send(http::Method::POST, path, request.to_string()).await
+    }
+
+    async fn send(&self, method: http::Method, path: &str, body: String) -> Result<Messages, Error> {
         let pods: Api<Pod> = Api::namespaced(self.api.with_current_caller()?, "kube-system");
         let pod = format!("etcd-{}", self.master);
         let tls = TlsConnector::from(Arc::new(transport::config(self.access)?));
@@ -116,9 +124,11 @@ impl Etcd<'_> {
             timeout(limit::OPEN, connect).await.map_err(|_| failed("timed out connecting"))??;
         // The body reports an error of the connection too.
         let mut connection = connection.map(drop).boxed().fuse();
-        let request = http::Request::post(path)
+        let request = http::Request::builder()
+            .method(method)
+            .uri(path)
             .header(http::header::HOST, "localhost")
-            .body(Full::new(Bytes::from(request.to_string())));
+            .body(Full::new(Bytes::from(body)));
         let response =
             driving(&mut connection, sender.send_request(request.map_err(failed)?)).await?.map_err(failed)?;
         let status = response.status();
@@ -184,6 +194,10 @@ pub async fn failed_among(api: &Client, masters: Vec<String>) -> Result<Vec<Stri
 
 impl Messages {
     async fn next(&mut self) -> Result<Option<Value>, Error> {
+        self.next_line().await?.map(|line| serde_json::from_slice(&line).map_err(failed)).transpose()
+    }
+
+    async fn next_line(&mut self) -> Result<Option<Vec<u8>>, Error> {
         let end = loop {
             if let Some(newline) = self.buffer.iter().position(|byte| *byte == b'\n') {
                 break newline + 1;
@@ -200,7 +214,7 @@ impl Messages {
         };
         let rest = self.buffer.split_off(end);
         let line = std::mem::replace(&mut self.buffer, rest);
-        (!line.is_empty()).then(|| serde_json::from_slice(&line).map_err(failed)).transpose()
+        Ok(if line.is_empty() { None } else { Some(line) })
     }
 
     /// Returns the next piece of a snapshot. The last one is the SHA-256 of the others.
