@@ -211,7 +211,7 @@ def minor_upgrade() -> None:
     mixed = aging_template("aging-mixed", "kubernetes-next", "kube_tag=v1.33.4")
     assert_refused(400, "the image has Kubernetes v1.34.3", "cluster", "upgrade", "aging", mixed)
     shown = aging.change("cluster", "upgrade", "aging", aging_template("aging-v2", "kubernetes-next"))
-    assert shown["coe_version"] == "v1.34.3" and "kube_tag" not in shown["labels"], shown
+    assert shown["coe_version"] == "v1.34.3" and shown["labels"]["kube_tag"] == "v1.33.4", shown
     nodes = aging.nodes()
     assert len(nodes) == 4 and {node["status"]["nodeInfo"]["kubeletVersion"] for node in nodes.values()} == {"v1.34.3"}
     assert len(etcd_members(aging)) == 3

@@ -27,6 +27,8 @@ import outages
 import released
 import sequences
 import small_addons
+import tenant
+import terraform
 import topology
 from cloud import (
     HEAT,
@@ -61,6 +63,8 @@ GROUPS = {
     "node_checks": node_checks.STEPS,
     "small_addons": small_addons.STEPS,
     "minors": minors.STEPS,
+    "tenant": tenant.STEPS,
+    "terraform": terraform.STEPS,
 }
 TOPOLOGY = [function.__name__ for function in GROUPS["topology"]]
 HARDWARE = [function.__name__ for function in GROUPS["hardware"]]
@@ -513,6 +517,9 @@ def main(names: list[str]) -> None:
     for name in names or [name for name in STEPS if name not in (OPENSTACK_ONLY if HEAT else HEAT_ONLY) | APART]:
         if name in NEED_HAND_BUILT and not hand_built.versions():
             print(f"{name}: {hand_built.SKIP}", flush=True)
+            continue
+        if STEPS[name] in terraform.STEPS and not terraform.PROVIDER.exists():
+            print(f"{name}: SKIPPED: the hand-built programs have no directory terraform", flush=True)
             continue
         if name == "drift" and not KILLS:
             print(f"{name}: SKIPPED: the owner's open connection would outlast the rule", flush=True)

@@ -4,7 +4,20 @@ use std::{collections::BTreeSet, time::Duration};
 
 use anyhow::{Result, bail, ensure};
 
-use crate::{member::POLL, requests, run::Run, sequence::Action, site::text};
+use model::cluster::finding::Code;
+use tokio::time::Instant;
+
+use crate::{
+    member::POLL,
+    requests::{self, CLUSTER},
+    run::{Run, TICK},
+    sequence::Action,
+    site::{items, text},
+};
+
+const DIAGNOSIS: Duration = Duration::from_secs(120);
+/// A new load balancer takes several passes.
+const REPAIR: Duration = Duration::from_secs(240);
 
 /// The faults that concern only the masters.
 const OF_MASTERS: [Action; 6] = [
@@ -21,7 +34,7 @@ impl Run {
     pub(crate) fn must_succeed(&self, action: Action) -> bool {
         let site = self.site.lock();
         let is_irrelevant = |fault: &Action| match fault {
-            Action::DnsDown | Action::ProxyDown | Action::Webhook => true,
+            Action::DnsDown | Action::ProxyDown | Action::Webhook | Action::RefuseDeletions => true,
             Action::BlockTraffic | Action::ZoneFull => false,
             Action::Budget => matches!(
                 action,
@@ -36,6 +49,8 @@ impl Run {
         let is_sound = self.is_idle()
             && !self.has_failed
             && site.nodes_work()
+            && !site.is_damaged()
+            && !site.etcd.is_full()
             && Some(site.nodes().count() as u64) == self.shown_size();
         let has_balancer = action.changes_only_workers() || site.balancer_is_sound();
         // The API accepts this while no owner responds, and the owner then refuses it.
@@ -110,6 +125,82 @@ impl Run {
         Ok(())
     }
 
+    /// Invariant 8, for an operation and the resize that it has needed.
+    pub(crate) async fn check_both_succeeded(&self) -> Result<()> {
+        let operations = self.member.get(&format!("{CLUSTER}/operations?limit=2")).await?;
+        for operation in items(&operations["operations"]) {
+            ensure!(
+                operation["state"] == "SUCCEEDED",
+                "invariant 8, an operation has kept out the autoscaler's node: {}",
+                operation["reason"]
+            );
+        }
+        Ok(())
+    }
+
+    /// Invariant 8, at each tick. An outage that has had other causes too is exempt, because the owner has
+    /// backed off meanwhile.
+    pub(crate) fn check_repair(&mut self) -> Result<()> {
+        let site = self.site.lock();
+        let has_worked = std::mem::replace(&mut self.api_has_worked, site.api_works());
+        let is_frozen = self.cluster["health_status_reason"][Code::RecordsOutdated.part()].is_string();
+        if !site.needs_only_repair() || site.is_paused || is_frozen {
+            self.repairable_since = None;
+        } else if has_worked {
+            self.repairable_since = Some(Instant::now());
+        }
+        ensure!(
+            self.repairable_since.is_none_or(|since| since.elapsed() < REPAIR),
+            "invariant 8, the way to the API is not repaired: {}",
+            self.summary()
+        );
+        Ok(())
+    }
+
+    pub(crate) fn findings(&self) -> Vec<&str> {
+        items(&self.cluster["findings"]).iter().map(|finding| text(&finding["code"])).collect()
+    }
+
+    pub(crate) fn has_finding(&self, code: Code) -> bool {
+        self.findings().contains(&code.word())
+    }
+
+    /// Invariant 10.
+    pub(crate) async fn check_diagnosis(&mut self) -> Result<()> {
+        let end = Instant::now() + DIAGNOSIS;
+        while let Some(gap) = self.gap_in_diagnosis() {
+            ensure!(Instant::now() < end, "invariant 10, {gap}: {}", self.summary());
+            self.wait(TICK).await?;
+        }
+        Ok(())
+    }
+
+    fn gap_in_diagnosis(&self) -> Option<String> {
+        if self.has_finding(Code::Other) {
+            return Some("a finding has no code".to_owned());
+        }
+        let site = self.site.lock();
+        if !self.is_idle() || self.cluster["status"].is_null() || site.has_inherited_nodes() {
+            return None;
+        }
+        let mut expected = site.expected_findings();
+        if !site.api_works() {
+            // etcd is reached through the API.
+            expected.retain(|code| *code != Code::EtcdFull);
+            let is_symptom = |word: &&str| *word == Code::ApiUnavailable.word();
+            if self.findings().iter().all(is_symptom) {
+                return Some("the health has no cause of the outage".to_owned());
+            }
+        }
+        let is_blind =
+            site.faults.iter().any(|fault| (Action::NovaDown..=Action::OctaviaDown).contains(fault));
+        // Another cause may have to go first.
+        let others = [Code::RecordsOutdated, Code::EtcdLost, Code::EtcdFull, Code::AddressRenewing];
+        let is_named = expected.iter().chain(&others).any(|code| self.has_finding(*code));
+        let missing = expected.first().filter(|_| !is_named && !is_blind)?;
+        Some(format!("the health does not name {}", missing.word()))
+    }
+
     /// Invariant 1: a planned pause ends by itself, however its operation ends, unless a new fault has
     /// intervened.
     pub(crate) async fn check_pause(&mut self) -> Result<()> {
@@ -149,7 +240,7 @@ impl Run {
         let site = self.site.lock();
         let cluster = &self.cluster;
         let is_complete =
-            text(&cluster["status"]).ends_with("COMPLETE") && !self.summary().contains("[warning.nodes");
+            text(&cluster["status"]).ends_with("COMPLETE") && !self.has_finding(Code::NodesDiffer);
         // Cluster API changes the workers of a cluster that it is taking back.
         let is_complete = is_complete && !site.is_returning();
         // The cloud is read once an hour.

@@ -8,6 +8,7 @@
 //! the notation.
 
 mod adoption;
+mod declared;
 mod invariants;
 mod member;
 mod remedies;

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
+use model::cluster::finding::Code;
 use serde_json::Value;
 use testkit::backend::magnum::MagnumCluster;
 
@@ -71,6 +72,9 @@ impl Run {
             if self.is_well() {
                 return Ok(());
             }
+            if self.follow_findings().await? {
+                continue;
+            }
             let summary = self.summary();
             let remedy = self.remedy(&refusal, refusals, round).await?;
             self.site.lock().log(format_args!("REMEDY for {summary}"));
@@ -94,10 +98,29 @@ impl Run {
         )
     }
 
-    fn is_well(&self) -> bool {
+    /// Applies the remedies that need no operation, which lose no data. Returns whether there was one.
+    async fn follow_findings(&mut self) -> Result<bool> {
+        let mut has_acted = self.has_finding(Code::EtcdFull) && self.site.lock().etcd.delete_data();
+        for word in self.findings() {
+            has_acted |= self.site.lock().undo_edits(word);
+        }
+        if !has_acted
+            && [Code::AddressReleased, Code::AddressMoved].iter().any(|code| self.has_finding(*code))
+        {
+            let request = requests::of(&self.member, &self.cluster, Action::RenewAddress, 0).await?;
+            has_acted = self.send(Action::RenewAddress, &request.unwrap_or_default()).await?.starts_with('2');
+        }
+        if has_acted {
+            self.site.lock().log(format_args!("REMEDY in the findings of {}", self.summary()));
+            self.wait(2 * POLL).await?;
+        }
+        Ok(has_acted)
+    }
+
+    pub(crate) fn is_well(&self) -> bool {
         text(&self.cluster["status"]).ends_with("COMPLETE")
             && self.cluster["health_status"] == "HEALTHY"
-            && !self.summary().contains("[warning.nodes")
+            && !self.has_finding(Code::NodesDiffer)
     }
 
     /// Selects a request from the health, the status and the last `refusal`. Returns `None` if the owner
@@ -122,6 +145,9 @@ impl Run {
         let node = node_to_replace(health, reason, refusal, refusals);
         let action = match node {
             _ if says("actions/resync") => Action::Resync,
+            // The health must name it, because any other remedy could lose data.
+            _ if self.site.lock().has_reversible_edit() && !api_works => return Ok(None),
+            _ if api_works && self.has_finding(Code::EtcdFull) => return Ok(None),
             _ if !has_quorum
                 && has_data
                 && masters == 1
@@ -138,8 +164,9 @@ impl Run {
             {
                 Action::RotateCa
             }
+            _ if !api_works && masters == 1 && self.has_finding(Code::PortDeleted) => Action::ReplaceMaster,
             _ if !api_works && reason.contains("restore a snapshot") => Action::RestoreSnapshot,
-            _ if !api_works || says("[load_balancer") => return Ok(None),
+            _ if !api_works || self.has_finding(Code::BalancerBroken) => return Ok(None),
             _ if (says("rotate the CA again") || reason.contains("rotate the CA again"))
                 && !reason.contains("replace that node first") =>
             {
@@ -150,8 +177,10 @@ impl Run {
             {
                 Action::RestoreSnapshot
             }
-            _ if says("[nodes:") && masters == 1 && refusal.is_empty() => Action::ReplaceMaster,
-            _ if says("[nodes:") => Action::RestoreSnapshot,
+            _ if self.has_finding(Code::NodesDeleted) && masters == 1 && refusal.is_empty() => {
+                Action::ReplaceMaster
+            }
+            _ if self.has_finding(Code::NodesDeleted) => Action::RestoreSnapshot,
             _ if says("the CA has expired")
                 && kind != "cluster.rotate"
                 && refusals > 0
@@ -195,7 +224,7 @@ impl Run {
             {
                 Action::Retry
             }
-            _ if refusal.is_empty() && summary.contains("[warning.nodes") => {
+            _ if refusal.is_empty() && self.has_finding(Code::NodesDiffer) => {
                 return Ok(Some((Action::Undo, self.align().await?)));
             }
             _ => Action::Undo,

@@ -25,7 +25,7 @@ pub(crate) fn labels() -> Value {
 
 /// Creates the templates and, unless Magnum has, the cluster.
 pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
-    let template = |(name, _): (&str, &str)| {
+    let template = |(name, version): (&str, &str)| {
         let body = json!({
             "name": name,
             "image_id": name,
@@ -36,6 +36,8 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
             "master_flavor_id": "small",
             "floating_ip_enabled": true,
             "master_lb_enabled": shape != Shape::One,
+            // The cluster has labels of its own, so it inherits none of these.
+            "labels": {"kube_tag": version, "metrics_server_enabled": "false"},
         });
         ("POST /v1/clustertemplates", body)
     };
@@ -303,6 +305,7 @@ pub(crate) async fn of(
         Action::Pause => on_operation(member, "pause").await?,
         Action::Snapshot => (format!("POST {CLUSTER}/snapshots"), Value::Null),
         Action::Resync => act("resync", Value::Null),
+        Action::RenewAddress => act("renew-address", Value::Null),
         Action::ResetStatus => (
             format!("POST /v1/jeroboam/clusters/{}/reset-status", text(&cluster["uuid"])),
             json!({"status": "UPDATE_FAILED", "reason": "stuck"}),

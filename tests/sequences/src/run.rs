@@ -11,6 +11,7 @@ use tokio::{
 };
 
 use crate::{
+    declared::Declared,
     member::{Installation, Member, POLL},
     requests::{self, CLUSTER, Request},
     sequence::{Action, Sequence, Shape, Step},
@@ -44,6 +45,11 @@ pub(crate) struct Run {
     pub is_disturbed: bool,
     /// Whether an operation has been left unfinished, so that nodes may differ from the settings.
     pub has_failed: bool,
+    /// The start of an outage, while only repairs have been needed to end it.
+    pub repairable_since: Option<Instant>,
+    /// Whether the API worked at the last tick.
+    pub api_has_worked: bool,
+    declared: Declared,
     installation: Installation,
     /// The site's `may_pause` and `may_discard` for the last accepted operation.
     permissions: (bool, bool),
@@ -95,6 +101,9 @@ impl Run {
             cluster: Value::Null,
             is_disturbed: false,
             has_failed: false,
+            repairable_since: None,
+            api_has_worked: false,
+            declared: Declared::default(),
             installation,
             permissions,
             backup,
@@ -107,6 +116,7 @@ impl Run {
         }
         run.await_idle().await?;
         ensure!(run.cluster["status"] == "CREATE_COMPLETE", "the cluster was not created: {}", run.summary());
+        run.declared = Declared::new(&run.cluster);
         run.act(Action::Snapshot, 0).await?;
         run.wait(2 * TICK).await?;
         run.act(Action::BackUpMembers, 0).await?;
@@ -124,13 +134,20 @@ impl Run {
             self.wait(Duration::from_secs(seconds)).await?;
         } else {
             self.await_idle().await?;
+            if must_succeed && self.accepted > accepted + 1 {
+                self.check_both_succeeded().await?;
+            }
             self.check_operation(must_succeed && self.accepted > accepted).await?;
             if must_keep_nodes {
                 self.check_nodes_kept(&protected)?;
             }
             self.check_pause().await?;
             self.check_status(step.action).await?;
+            self.check_diagnosis().await?;
+            self.has_failed &= step.action != Action::HourPasses || !self.is_well();
         }
+        self.site.lock().needed_workers = 0;
+        self.declared.check(&self.cluster)?;
         let result = format!("{response}; {}", self.summary());
         self.site.lock().log(&result);
         ensure!(
@@ -165,6 +182,7 @@ impl Run {
                 self.is_disturbed = true;
                 self.has_failed = true;
             }
+            Action::RollAndGrow => return self.roll_and_grow().await,
             Action::RestartMember => self.restart_member().await?,
             Action::RecoverMember => self.installation.recover(&mut self.member).await?,
             Action::FleetUpgrade => self.upgrade_fleet(choice).await?,
@@ -184,6 +202,12 @@ impl Run {
                     .skip_days(site.ca_days_left().unwrap_or_default().saturating_sub([20, 400][choice % 2]));
             }
             _ if action.is_of_adoption() => return Box::pin(self.adopt(action, choice)).await,
+            Action::DeleteObject => {
+                if !self.site.lock().has_shown_objects {
+                    self.wait(3 * POLL).await?;
+                }
+                self.is_disturbed |= self.site.lock().inject(action, choice).is_some();
+            }
             Action::EndFaults => self.site.lock().end_faults(),
             _ if action > Action::EndFaults => {
                 self.is_disturbed |= self.site.lock().inject(action, choice).is_some()
@@ -196,6 +220,29 @@ impl Run {
             }
         }
         Ok("done".to_owned())
+    }
+
+    async fn roll_and_grow(&mut self) -> Result<String> {
+        // No earlier request has set this value.
+        let value = 6 + self.accepted;
+        let roll = requests::of(&self.member, &self.cluster, Action::NodeLabels, value).await?;
+        let response = self.send(Action::RollAndGrow, &roll.unwrap_or_default()).await?;
+        if !response.starts_with('2') {
+            return Ok(response);
+        }
+        {
+            let mut site = self.site.lock();
+            // The first successor, and the autoscaler's node.
+            site.needed_workers = site.nodes().filter(|node| !node.is_master).count() + 2;
+        }
+        let has_extra = self.member.get(&format!("{CLUSTER}/nodegroups/extra")).await?["name"] == "extra";
+        let group = if has_extra { "extra" } else { "default-worker" };
+        let growth = requests::resize(&self.member, group, |count| count + 1, None).await?;
+        let response = self.send(Action::Grow, &growth).await?;
+        if !response.starts_with('2') {
+            self.site.lock().needed_workers = 0;
+        }
+        Ok(response)
     }
 
     pub(crate) async fn restart_member(&mut self) -> Result<()> {
@@ -239,6 +286,7 @@ impl Run {
             self.site.lock().log(format_args!("the restore has no plan"));
             pauses = true;
         }
+        self.declared.note_request(body);
         let response = self.member.send(line, body, false).await?;
         ensure!(
             response.status < 500 || response.status == 503,
@@ -275,9 +323,9 @@ impl Run {
         self.site.lock().pass();
         nodes::advance(&self.site, &self.member).await?;
         tokio::time::advance(jump.saturating_sub(MOMENT)).await;
-        let mut site = self.site.lock();
-        site.pass();
-        site.violation.take().map_or(Ok(()), |violation| bail!(violation))
+        self.site.lock().pass();
+        self.check_repair()?;
+        self.site.lock().violation.take().map_or(Ok(()), |violation| bail!(violation))
     }
 
     pub(crate) async fn wait(&mut self, time: Duration) -> Result<()> {

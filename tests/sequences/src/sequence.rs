@@ -51,6 +51,8 @@ pub(crate) enum Action {
     DeleteGroup,
     UpgradeGroup,
     NodeLabels,
+    /// The same, while a disruption budget holds the drain until an autoscaler's resize has added a node.
+    RollAndGrow,
     /// Extra networks, security groups, and the type of server.
     WorkerPorts,
     WorkerFlavor,
@@ -86,6 +88,7 @@ pub(crate) enum Action {
     RecoverMember,
     RestartMember,
     Resync,
+    RenewAddress,
     ResetStatus,
     HourPasses,
     YearsPass,
@@ -120,6 +123,8 @@ pub(crate) enum Action {
     Webhook,
     /// The images of servers that start meanwhile give nodes that become ready, but run no pod.
     Podless,
+    /// The cloud refuses to delete ports, volumes, or floating IPs.
+    RefuseDeletions,
     LockMaster,
     // Accidents and users' edits, whose effects stay.
     WorkerDies,
@@ -135,6 +140,18 @@ pub(crate) enum Action {
     AddRoute,
     /// A user adds a member to the API's pool, or a second pool to its load balancer.
     AddPoolMember,
+    /// etcd's history reaches its quota or comes near it, or its data does.
+    EtcdFills,
+    /// One of those in `site/objects.rs`.
+    DeleteObject,
+    // The lists in `site/tenant.rs`.
+    EditServer,
+    EditPort,
+    EditVolume,
+    EditAddress,
+    EditNetwork,
+    EditGroups,
+    EditBalancer,
 }
 
 impl Action {
@@ -153,6 +170,11 @@ impl Action {
     /// Those that apply to every cluster.
     pub(crate) fn ordinary() -> Vec<Self> {
         Self::value_variants().iter().copied().filter(|action| !action.is_of_adoption()).collect()
+    }
+
+    /// The number of choices that a seed draws from.
+    fn choices(self) -> usize {
+        if self >= Self::DeleteObject { 60 } else { 6 }
     }
 
     pub(crate) fn is_lasting_fault(self) -> bool {
@@ -224,7 +246,7 @@ impl Sequence {
             let next_needs_operation =
                 matches!(actions.get(at + 1), Some(Action::Cancel | Action::Pause | Action::ResetStatus));
             let interrupt_s = (next_needs_operation || below(4) == 0).then(|| 4 * below(20) as u64);
-            Step { action: *action, choice: below(6), interrupt_s, expected: None }
+            Step { action: *action, choice: below(action.choices()), interrupt_s, expected: None }
         };
         let steps = actions.iter().enumerate().map(step).collect();
         let shapes = Vec::from_iter(Shape::value_variants().iter().filter(|shape| !shape.is_adopted()));

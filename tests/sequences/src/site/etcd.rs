@@ -14,6 +14,17 @@ use testkit::backend::{
 use super::{Site, nodes::Guest, text};
 
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
+pub(super) const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
+
+/// Sizes are in percent of the quota. The values of a new cluster are all zero.
+#[derive(Default)]
+struct Space {
+    /// The size of each member's file, by its address.
+    files: BTreeMap<String, u64>,
+    data: u64,
+    history: u64,
+    has_alarm: bool,
+}
 
 #[derive(Default)]
 pub(crate) struct Etcd {
@@ -25,9 +36,60 @@ pub(crate) struct Etcd {
     secrets_key: String,
     /// The bytes of a snapshot are its index in this list.
     snapshots: Vec<(Kubernetes, String)>,
+    space: Space,
+}
+
+impl Etcd {
+    pub(crate) fn is_full(&self) -> bool {
+        self.space.has_alarm
+    }
+
+    /// The user deletes objects. Returns whether there were any to spare.
+    pub(crate) fn delete_data(&mut self) -> bool {
+        let data = std::mem::take(&mut self.space.data);
+        self.space.history += data;
+        data > 0
+    }
+
+    fn maintain(&mut self, member: &str, path: &str, body: &Value) -> Option<Value> {
+        let space = &mut self.space;
+        let in_use = space.data + space.history;
+        match path {
+            "/v3/maintenance/status" => {
+                let size = space.files.get(member).copied().unwrap_or(in_use);
+                return Some(etcd::status(size, in_use, space.has_alarm));
+            }
+            "/v3/maintenance/alarm" if body["action"] == "GET" => {
+                let alarm = space.has_alarm.then(|| json!({"memberID": "1", "alarm": "NOSPACE"}));
+                return Some(json!({"alarms": Vec::from_iter(alarm)}));
+            }
+            // A member that is still at its quota raises the alarm again with the next write.
+            "/v3/maintenance/alarm" => {
+                let is_at_quota = |address| space.files.get(address).copied().unwrap_or(in_use) >= 100;
+                space.has_alarm = self.members.keys().any(is_at_quota);
+            }
+            "/v3/kv/compaction" => space.history = 0,
+            "/v3/maintenance/defragment" => drop(space.files.insert(member.to_owned(), in_use)),
+            _ => return None,
+        }
+        Some(json!({}))
+    }
 }
 
 impl Site {
+    pub(super) fn fill_etcd(&mut self, choice: usize) -> Option<()> {
+        self.serving_master().filter(|_| !self.etcd.is_full() && self.adoption.is_none())?;
+        let (size, data, history) = [(100, 0, 100), (100, 100, 0), (80, 0, 0)][choice % 3];
+        let files = self.etcd.members.keys().map(|address| (address.clone(), size)).collect();
+        self.etcd.space = Space { files, data, history, has_alarm: size == 100 };
+        Some(())
+    }
+
+    /// The member stays in the list.
+    pub(super) fn lose_etcd_data(&mut self, address: &str) {
+        self.etcd.members.entry(address.to_owned()).and_modify(|member| *member = Default::default());
+    }
+
     pub(super) fn runs_etcd(&self, guest: &Guest) -> bool {
         let is_member =
             self.etcd.members.get(&guest.address).is_some_and(|(server, _)| *server == guest.server);
@@ -102,6 +164,7 @@ impl Site {
                     .clone();
                 self.kubernetes.compact();
                 self.etcd.members.clear();
+                self.etcd.space = Space::default();
                 self.forget_masters();
             }
             _ => {}
@@ -133,7 +196,7 @@ impl Site {
     }
 
     /// Responds as etcd's JSON gateway. A member's ID is its address.
-    pub(super) fn call_etcd(&mut self, path: &str, body: &Value) -> Answer {
+    pub(super) fn call_etcd(&mut self, member: &str, path: &str, body: &Value) -> Answer {
         let result = match path {
             "/v3/cluster/member/list" => Ok(etcd::member_list(self.etcd.members.keys().map(String::as_str))),
             "/v3/cluster/member/remove" => self
@@ -147,7 +210,7 @@ impl Site {
                 self.etcd.snapshots.push((self.kubernetes.clone(), self.etcd.minor.clone()));
                 Ok(format!("{}\n{}\n", line(bytes.as_bytes()), line(&Sha256::digest(&bytes))).into())
             }
-            _ => Err(format!("{path} is not simulated")),
+            _ => self.etcd.maintain(member, path, body).ok_or_else(|| format!("{path} is not simulated")),
         };
         result.map_or_else(
             |message| Answer::plain(503, json!({"message": message})),

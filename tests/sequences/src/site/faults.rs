@@ -89,6 +89,12 @@ impl Site {
                     self.cloud.resources.all("loadbalancers").first_mut()?["members"].as_array_mut()?;
                 members.push(json!({"address": USER_MEMBER, "protocol_port": 6443}));
             }
+            Action::RefuseDeletions => {
+                self.undeletable = ["/ports/", "/volumes/", "/floatingips/"][choice % 3]
+            }
+            Action::EtcdFills => self.fill_etcd(choice)?,
+            Action::DeleteObject => self.delete_object(choice)?,
+            _ if action >= Action::EditServer => self.edit(action, choice)?,
             _ => {}
         }
         self.faults.extend(action.is_lasting_fault().then_some(action));
@@ -101,7 +107,7 @@ impl Site {
         self.cloud.zones.insert(zone, false);
         self.faults.extend([Action::ZoneFull]);
         for guest in self.guests.values_mut().filter(|guest| guest.zone == zone) {
-            guest.is_running = false;
+            guest.stop();
             if let Some(server) = self.cloud.resources.find_mut("servers", &guest.server) {
                 server["compute_is_down"] = true.into();
             }
@@ -139,7 +145,7 @@ impl Site {
             }
             // The guest hangs without Nova's knowledge, or a user deletes its server.
             _ => {
-                guest.is_running = false;
+                guest.stop();
                 if choice >= 3 {
                     self.cloud.destroy("servers", &id);
                 }
@@ -181,7 +187,7 @@ impl Site {
                 .iter_mut()
                 .for_each(|resource| resource[field] = Value::Bool(false));
         }
-        if !self.has_egress() {
+        if !self.has_egress_rules() {
             let groups = self.cloud.resources.all("security_groups").iter_mut();
             groups
                 .filter_map(|group| group["security_group_rules"].as_array_mut())

@@ -9,6 +9,7 @@ const MASTER: &str = "node-role.kubernetes.io/control-plane";
 const BUDGET: &str = "/apis/policy/v1/namespaces/default/poddisruptionbudgets/shop";
 const DNS: &str = "/apis/discovery.k8s.io/v1/namespaces/kube-system/endpointslices/kube-dns";
 const PROXY: &str = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
+const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/kube-controller-manager";
 const WEBHOOK: &str = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/policy";
 
 fn policy() -> Value {
@@ -122,9 +123,31 @@ impl Site {
         self.faults.contains(&Action::Webhook) && !self.webhook_is_changed()
     }
 
+    pub(super) fn has_dns(&self) -> bool {
+        !self.faults.contains(&Action::DnsDown) && !self.lacks_object("dns")
+    }
+
+    pub(super) fn has_proxy(&self) -> bool {
+        !self.faults.contains(&Action::ProxyDown) && !self.lacks_object("proxy")
+    }
+
     pub(super) fn report_to_kubernetes(&mut self) {
+        if self.etcd.is_full() {
+            self.ensure(LEASE, &json!({"spec": {"renewTime": "2020-01-01T00:00:00Z"}}));
+            return;
+        }
+        self.ensure_absent(LEASE);
+        let has_room = self.nodes().filter(|node| !node.is_master).count() >= self.needed_workers;
+        if has_room {
+            self.needed_workers = 0;
+        }
         let guests = self.guests.values().map(|guest| (self.runs_kubelet(guest), self.runs_etcd(guest)));
-        let inputs = format!("{} {:?} {:?}", self.kubernetes.version(), self.faults, Vec::from_iter(guests));
+        let inputs = format!(
+            "{} {:?} {:?} {has_room}",
+            self.kubernetes.version(),
+            self.faults,
+            Vec::from_iter(guests)
+        );
         if !self.has_quorum() || std::mem::replace(&mut self.reported, inputs) == self.reported {
             return;
         }
@@ -158,8 +181,8 @@ impl Site {
         } else if self.kubernetes.get(WEBHOOK).is_null() {
             self.kubernetes.set(WEBHOOK, json!({"webhooks": policy()}));
         }
-        let [dns, proxy, evictions] =
-            [Action::DnsDown, Action::ProxyDown, Action::Budget].map(|fault| !self.faults.contains(&fault));
+        let [dns, proxy] = [self.has_dns(), self.has_proxy()];
+        let evictions = has_room && !self.faults.contains(&Action::Budget);
         self.ensure(
             DNS,
             &json!({

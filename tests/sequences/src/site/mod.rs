@@ -9,6 +9,8 @@ mod faults;
 mod kubelets;
 mod network;
 pub(crate) mod nodes;
+mod objects;
+mod tenant;
 mod transport;
 
 use std::{
@@ -24,7 +26,7 @@ use testkit::backend::{
 };
 use tokio_util::sync::CancellationToken;
 
-use self::{adoption::Adoption, clock::Clock, etcd::Etcd, nodes::Guest};
+use self::{adoption::Adoption, clock::Clock, etcd::Etcd, nodes::Guest, tenant::Edit};
 use crate::sequence::Action;
 
 /// The images with their versions. Each has a template of the same name.
@@ -66,8 +68,15 @@ pub(crate) struct Site {
     pub protected: Vec<(&'static str, String)>,
     /// Set if Magnum has created the cluster.
     pub adoption: Option<Adoption>,
+    /// The budget allows no eviction while fewer workers have joined.
+    pub needed_workers: usize,
+    /// The collection whose deletions `RefuseDeletions` concerns.
+    undeletable: &'static str,
+    edits: Vec<Edit>,
+    /// Whether the owner has read kubeadm's objects. It restores only those that it has seen.
+    pub has_shown_objects: bool,
     kubernetes: Kubernetes,
-    /// The API's address in the subnet, and its floating IP.
+    /// The API's address in the subnet, and its latest floating IP.
     endpoint: (String, String),
     /// The server and the CA key behind the open connections, and the token that closes them.
     connections: (Option<(String, String)>, CancellationToken),
@@ -126,8 +135,7 @@ impl SharedSite {
             .map(|(kind, resource)| (kind, text(&cloud.resources.add(kind, resource)["id"]).to_owned()))
             .into();
         kubernetes.set_nodes(&[]);
-        kubernetes.set("/api/v1/namespaces/kube-system/configmaps/kubelet-config", json!({}));
-        Self(Arc::new(Mutex::new(Site {
+        let mut site = Site {
             clock: Arc::default(),
             cloud,
             guests: BTreeMap::new(),
@@ -139,13 +147,19 @@ impl SharedSite {
             violation: None,
             protected,
             adoption: None,
+            needed_workers: 0,
+            undeletable: "",
+            edits: Vec::new(),
+            has_shown_objects: false,
             kubernetes,
             endpoint: Default::default(),
             connections: Default::default(),
             reported: String::new(),
             last_cas: String::new(),
             is_verbose,
-        })))
+        };
+        site.install_objects(|_| true);
+        Self(Arc::new(Mutex::new(site)))
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Site> {
@@ -215,6 +229,8 @@ impl Site {
     }
 
     fn follow_servers(&mut self) {
+        self.follow_address();
+        self.expire_edits();
         self.update_guests();
         let serving =
             self.serving_master().map(|guest| (guest.server.clone(), guest.file("ca.key").to_owned()));
@@ -254,8 +270,9 @@ impl Site {
             (!self.nodes_work(), "a node or its etcd is down"),
             (self.nodes().any(|node| node.is_podless && !node.is_master), "a worker runs no pod"),
             (self.masters().any(|master| master.lacks_scheduler), "a scheduler is down"),
-            (self.faults.contains(&Action::DnsDown), "DNS is down"),
-            (self.faults.contains(&Action::ProxyDown), "kube-proxy is down"),
+            (self.etcd.is_full(), "etcd is full"),
+            (!self.has_dns(), "DNS is down"),
+            (!self.has_proxy(), "kube-proxy is down"),
             (self.ca_days_left().is_some_and(|days| days < 25), "the CA is about to expire"),
         ];
         defects.into_iter().find_map(|(applies, defect)| applies.then_some(defect))

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Site, items, nodes::Guest, text};
+use super::{Site, items, nodes::Guest, tenant::Effect, text};
 
 /// The address of the pool member that a user adds.
 pub(super) const USER_MEMBER: &str = "198.51.100.7";
@@ -43,7 +43,7 @@ impl Site {
     }
 
     /// Those that the cluster has created.
-    fn security_groups(&self) -> impl Iterator<Item = &Value> {
+    pub(super) fn security_groups(&self) -> impl Iterator<Item = &Value> {
         let is_own = |group: &&Value| {
             ["jeroboam", "k8s-cluster"].iter().any(|prefix| text(&group["name"]).starts_with(prefix))
         };
@@ -66,7 +66,9 @@ impl Site {
                 member["address"] == master.address
                     && member["provisioning_status"] != "ERROR"
                     && is_enabled(member)
-            }) && self.balancer().is_some_and(is_enabled)
+            }) && self
+                .balancer()
+                .is_some_and(|found| is_enabled(found) && is_enabled(&found["listeners"][0]))
     }
 
     /// The master that answers the nodes. A load balancer in `ERROR` keeps forwarding, as after the loss of
@@ -82,14 +84,37 @@ impl Site {
 
     /// The master that answers users and members.
     pub(crate) fn serving_master(&self) -> Option<&Guest> {
-        let address = self
-            .cloud
-            .resources
-            .list("floatingips")
-            .iter()
-            .find(|address| address["floating_ip_address"] == self.endpoint.1)?;
-        let port = self.cloud.resources.find("ports", text(&address["port_id"]))?;
-        self.internal_master().filter(|_| port["fixed_ips"][0]["ip_address"] == self.endpoint.0)
+        self.api_address_at_port().filter(|_| !self.has_effect(&Effect::Routing))?;
+        self.internal_master()
+    }
+
+    pub(super) fn api_address(&self) -> Option<&Value> {
+        let all = self.cloud.resources.list("floatingips");
+        all.iter().find(|address| address["floating_ip_address"] == self.endpoint.1)
+    }
+
+    /// The API's floating IP, if it leads to the API.
+    pub(super) fn api_address_at_port(&self) -> Option<&Value> {
+        let port = self.port_at(&self.endpoint.0)?;
+        self.api_address().filter(|address| address["port_id"] == port["id"])
+    }
+
+    /// Users and members reach the API at any floating IP of its port, if its certificate has that.
+    pub(super) fn follow_address(&mut self) {
+        if !self.endpoint.0.is_empty() {
+            self.set_endpoint(&self.endpoint.0.clone());
+        }
+    }
+
+    /// Whether the API is down, although the masters work and the owner could restore the way to them.
+    pub(crate) fn needs_only_repair(&self) -> bool {
+        let master_works = |master: &Guest| self.runs_etcd(master) && self.runs_kubelet(master);
+        !self.api_works()
+            && self.faults.is_empty()
+            && self.adoption.is_none()
+            && self.has_quorum()
+            && self.masters().all(master_works)
+            && self.expected_findings().is_empty()
     }
 
     /// Whether the security groups admit other users' ranges to this port than those that the label lists.
@@ -105,6 +130,10 @@ impl Site {
 
     /// Whether nodes reach the members.
     pub(super) fn has_egress(&self) -> bool {
+        self.has_egress_rules() && !self.has_effect(&Effect::Routing)
+    }
+
+    pub(super) fn has_egress_rules(&self) -> bool {
         self.security_groups().all(|group| {
             items(&group["security_group_rules"]).iter().any(|rule| rule["direction"] == "egress")
         })
@@ -124,7 +153,7 @@ impl Site {
         self.pool().any(|member| member["address"] == USER_MEMBER)
     }
 
-    /// Fixes the API's addresses, as the first master's certificates do.
+    /// Sets the API's address in the subnet, as the first master does.
     pub(super) fn set_endpoint(&mut self, fixed: &str) -> Option<()> {
         let port = self.port_at(fixed)?;
         let address = self

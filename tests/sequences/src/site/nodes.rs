@@ -8,7 +8,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use testkit::backend::magnum::{Machine, MagnumCluster};
 
-use super::{BROKEN, IMAGES, SharedSite, Site, clock, items, text};
+use super::{BROKEN, IMAGES, SharedSite, Site, clock, items, tenant::Effect, text};
 use crate::{
     member::{Member, Response},
     sequence::Action,
@@ -27,6 +27,8 @@ enum Phase {
     Booting(u32),
     Reporting(Result<(), String>),
     Rotating,
+    /// Holds the word with which it reports the errand.
+    OnErrand(String),
     Idle,
     /// Cluster API has booted it, so it never contacts the members.
     Inherited,
@@ -44,7 +46,11 @@ pub(crate) struct Guest {
     pub zone: String,
     pub is_master: bool,
     pub is_running: bool,
+    /// Whether it will run again once a user's edit is undone.
+    is_suspended: bool,
     pub has_joined: bool,
+    /// The addresses that errands have added to its certificate.
+    pub(super) certified: Vec<String>,
     /// Whether Nova has dropped its server. It still runs if `nova-compute` is down.
     pub(super) is_deleted: bool,
     pub(super) compute_is_down: bool,
@@ -110,6 +116,18 @@ impl Guest {
 
     pub(crate) fn is_inherited(&self) -> bool {
         self.phase == Phase::Inherited
+    }
+
+    pub(super) fn stop(&mut self) {
+        self.is_running = false;
+        self.is_suspended = false;
+    }
+
+    /// Whether the certificate of its API server has this address.
+    pub(super) fn is_certified_for(&self, address: &str) -> bool {
+        self.is_inherited()
+            || self.certified.iter().any(|certified| certified == address)
+            || self.file("init.yaml").contains(&format!("\"{address}\""))
     }
 
     pub(super) fn file(&self, name: &str) -> &str {
@@ -187,7 +205,7 @@ impl Guest {
     }
 
     async fn send(&self, member: &Member, mut body: Value) -> Result<Response> {
-        let token = if self.phase == Phase::Rotating {
+        let token = if matches!(self.phase, Phase::Rotating | Phase::OnErrand(_)) {
             format!("{}.{}", self.setting("CLUSTER"), self.server)
         } else {
             self.token.clone()
@@ -256,13 +274,20 @@ impl Site {
                 .filter_map(|server| self.guest_of(server)),
         );
         self.guests.extend(new.into_iter().map(|guest| (guest.server.clone(), guest)));
-        self.guests.retain(|id, guest| {
+        let mut guests = std::mem::take(&mut self.guests);
+        guests.retain(|id, guest| {
             let server = self.cloud.resources.find("servers", id);
             guest.is_deleted = server.is_none_or(|server| server["OS-EXT-STS:task_state"] == "deleting");
-            guest.is_running &= guest.compute_is_down
-                || (!guest.is_deleted && server.is_some_and(|server| server["status"] == "ACTIVE"));
+            let is_alive =
+                (guest.is_running || guest.is_suspended) && (guest.compute_is_down || !guest.is_deleted);
+            let effects =
+                [Effect::AllGuests, Effect::Server(id.clone()), Effect::Address(guest.address.clone())];
+            let is_cut_off = effects.iter().any(|effect| self.has_effect(effect));
+            guest.is_running = is_alive && !is_cut_off;
+            guest.is_suspended = is_alive && is_cut_off && !guest.is_deleted;
             guest.is_running || server.is_some()
         });
+        self.guests = guests;
     }
 
     fn boot(&mut self, guest: &Guest, snapshot: Option<usize>) -> Result<(), String> {
@@ -278,6 +303,13 @@ impl Site {
         }
         if guest.has_broken_option(0) {
             return Err("the API server does not start".to_owned());
+        }
+        let joins = !guest.is_master || guest.setting("START") == "join";
+        if joins && self.etcd.is_full() {
+            return Err(super::etcd::NO_SPACE.to_owned());
+        }
+        if joins && self.lacks_object("_config") {
+            return Err("kubeadm cannot fetch its ConfigMaps".to_owned());
         }
         if guest.is_master {
             self.start_member(guest, snapshot)?;
@@ -324,6 +356,11 @@ fn rehearsal_step(script: &[u8]) -> Option<String> {
     script.lines().find_map(|line| line.strip_prefix("REHEARSED=")).map(str::to_owned)
 }
 
+/// Returns the word with which a master reports an errand, if the script is one.
+fn errand_name(script: &str) -> Option<&str> {
+    script.strip_suffix("\nexit 0\n")?.rsplit_once("rotation_request POLL ").map(|(_, name)| name)
+}
+
 /// Lets each guest take the next step of its script.
 pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
     let is_active = |guest: &&Guest| {
@@ -342,10 +379,24 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
                     .send(member, json!({"succeeded": result.is_ok(), "reason": result.as_ref().err()}))
                     .await?,
             ),
-            Phase::Rehearsing(step) => Some(guest.send(member, json!({"reason": step})).await?),
+            Phase::Rehearsing(step) | Phase::OnErrand(step) => {
+                Some(guest.send(member, json!({"reason": step})).await?)
+            }
             Phase::Rotating => Some(guest.send(member, json!({"reason": guest.file("phase")})).await?),
             Phase::Booting(_) | Phase::Idle | Phase::Inherited => None,
         };
+        let script = response.as_ref().map(|response| String::from_utf8_lossy(&response.body));
+        if let Some(script) = script
+            && let Some(name) = errand_name(&script)
+        {
+            let mut site = site.lock();
+            site.log(format_args!("  {} runs {name}", guest.name));
+            site.run_errand(&guest.server, &script);
+            site.guests
+                .entry(guest.server)
+                .and_modify(|guest| guest.phase = Phase::OnErrand(name.to_owned()));
+            continue;
+        }
         let rehearsal = response.as_ref().and_then(|response| rehearsal_step(&response.body));
         let next = match (&guest.phase, response.as_ref().map(|response| response.status)) {
             (Phase::Fetching, Some(200)) => match &rehearsal {
@@ -354,6 +405,7 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
                 None => Phase::Booting(0),
             },
             (Phase::Rehearsing(_), _) => Phase::Fetching,
+            (Phase::OnErrand(_), _) => Phase::Rotating,
             (Phase::Fetching, Some(400))
             | (Phase::Reporting(_), Some(204 | 401))
             | (Phase::Rotating, Some(401)) => Phase::Idle,

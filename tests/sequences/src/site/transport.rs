@@ -25,7 +25,7 @@ use testkit::backend::{
 use tokio::io::DuplexStream;
 use tokio_rustls::TlsAcceptor;
 
-use super::{SharedSite, Site, clock::DAY_S};
+use super::{SharedSite, Site, clock::DAY_S, etcd::NO_SPACE};
 use crate::sequence::Action;
 
 /// The driver's timeout, and the time that a slow create request takes.
@@ -34,6 +34,12 @@ const SLOW: Duration = Duration::from_secs(30);
 
 impl Site {
     fn call_cloud(&mut self, request: &CloudRequest) -> Answer {
+        let is_refused = self.faults.contains(&Action::RefuseDeletions)
+            && request.line.starts_with("DELETE")
+            && request.line.contains(self.undeletable);
+        if is_refused {
+            return Answer::plain(409, json!({"message": "A resource of its user depends on it."}));
+        }
         let execute = |site: &mut Self| site.cloud.execute(request, "").0;
         if request.changes() { self.on_our_behalf(&request.line, execute) } else { execute(self) }
     }
@@ -46,14 +52,15 @@ impl Site {
         Ok(Arc::new(config).into())
     }
 
-    fn etcd_tls(&self, master: &str) -> Result<Tls> {
+    /// Also returns the member's address.
+    fn etcd_tls(&self, master: &str) -> Result<(Tls, String)> {
         let guest = self
             .masters()
             .find(|guest| guest.name == master && self.runs_etcd(guest) && self.runs_kubelet(guest))
             .context("the pod does not run")?;
         let expires = guest.renewal_has_failed.then(|| self.clock.now() + Duration::from_secs(10 * DAY_S));
         let name = self.adoption.as_ref().map_or("etcd-ca", |adoption| &adoption.cluster.etcd.name);
-        Ok(etcd::tls_of(name, guest.file("etcd.key"), expires)?)
+        Ok((etcd::tls_of(name, guest.file("etcd.key"), expires)?, guest.address.clone()))
     }
 }
 
@@ -87,35 +94,33 @@ impl Dialer for SharedSite {
     async fn dial(&self, _: model::id::ClusterId) -> io::Result<Box<dyn Stream>> {
         let site = self.lock();
         let master = site.serving_master().ok_or(io::ErrorKind::ConnectionRefused)?;
-        let acceptor = || {
-            site.acceptor(&Tls::issue(
-                master.file("ca.crt"),
-                master.file("ca.key"),
-                site.endpoint.1.parse()?,
-            )?)
-        };
+        let mut names = vec![site.endpoint.0.clone(), site.endpoint.1.clone()];
+        // kubeadm adds the first by itself.
+        names.retain(|name| *name == site.endpoint.0 || master.is_certified_for(name));
+        let acceptor =
+            || site.acceptor(&Tls::issue_for_all(master.file("ca.crt"), master.file("ca.key"), &names)?);
         let acceptor = acceptor().map_err(io::Error::other)?;
         drop(site);
-        Ok(Box::new(self.serve(acceptor)))
+        Ok(Box::new(self.serve(acceptor, None)))
     }
 }
 
 impl SharedSite {
-    /// Returns a connection that lasts while the same master serves the API. etcd's paths differ from those
-    /// of Kubernetes.
-    fn serve(&self, acceptor: TlsAcceptor) -> DuplexStream {
+    /// Returns a connection that lasts while the same master serves the API. It leads to Kubernetes, or to
+    /// the member of etcd with the address `member`.
+    fn serve(&self, acceptor: TlsAcceptor, member: Option<String>) -> DuplexStream {
         let (near, far) = tokio::io::duplex(1 << 16);
         let site = self.clone();
         let closed = self.lock().connections.1.clone();
         tokio::spawn(closed.run_until_cancelled_owned(async move {
             let stream = TokioIo::new(acceptor.accept(far).await?);
-            let service = service_fn(move |request| site.clone().respond(request));
+            let service = service_fn(move |request| site.clone().respond(request, member.clone()));
             auto::Builder::new(TokioExecutor::new()).serve_connection_with_upgrades(stream, service).await
         }));
         near
     }
 
-    async fn respond(self, request: Request<Incoming>) -> Result<Response<Body>> {
+    async fn respond(self, request: Request<Incoming>, member: Option<String>) -> Result<Response<Body>> {
         if request.uri().path().ends_with("/portforward") {
             return self.forward_port(request);
         }
@@ -123,23 +128,29 @@ impl SharedSite {
         let body = body.collect().await?.to_bytes();
         let mut site = self.lock();
         let version = site.serving_master().context("the API is down")?.version.clone();
+        if let Some(member) = member {
+            let answer = site.call_etcd(&member, head.uri.path(), &serde_json::from_slice(&body)?);
+            return Ok(listener::response(answer));
+        }
+        site.has_shown_objects |= head.uri.path().ends_with("/services/kube-dns");
+        if site.etcd.is_full() && !["GET", "DELETE"].contains(&head.method.as_str()) {
+            let status = json!({"kind": "Status", "status": "Failure", "code": 500, "message": NO_SPACE});
+            return Ok(listener::response(Answer::plain(500, status)));
+        }
         let request = KubernetesRequest::read("", &head, &body).context("invalid request")?;
         Ok(match (head.uri.path(), site.kubernetes.watch(&request)) {
             (_, Some(lines)) => listener::streamed(lines),
             ("/version", _) => listener::response(Answer::plain(200, json!({"gitVersion": version}))),
-            (path, _) if path.starts_with("/v3/") => {
-                listener::response(site.call_etcd(path, &serde_json::from_slice(&body)?))
-            }
             _ => listener::response(site.kubernetes.execute(&request).0),
         })
     }
 
     fn forward_port(&self, request: Request<Incoming>) -> Result<Response<Body>> {
-        let tls = self.lock().etcd_tls(
+        let (tls, member) = self.lock().etcd_tls(
             request.uri().path().rsplit('/').nth(1).unwrap_or_default().trim_start_matches("etcd-"),
         )?;
         let acceptor = self.lock().acceptor(&tls)?;
-        etcd::forward_port(request.into_parts().0, self.serve(acceptor))
+        etcd::forward_port(request.into_parts().0, self.serve(acceptor, Some(member)))
             .context("invalid WebSocket handshake")
     }
 }
