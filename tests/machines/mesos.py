@@ -167,7 +167,8 @@ def attached() -> None:
     time.sleep(30)
     assert have_ended() and [task_count(name) for name in [*jobs, "later"]] == [1] * 4
     client = [str(MEMBERS / "jeroboam"), "--os-cloud", demo.name, "container", "run", "--cluster", apps.name, "--rm", IMAGE]
-    assert [subprocess.run([*client, "sh", "-c", f"sleep 5; exit {code}"], check=False, timeout=300).returncode for code in (0, 7)] == [0, 7]
+    exit_codes = [subprocess.run([*client, "sh", "-c", f"sleep 5; exit {code}"], check=False, timeout=300).returncode for code in (0, 7)]
+    assert exit_codes == [0, 7]
     apps.delete()
     assert group not in fetch(cluster.show()["api_address"] + "/v2/groups")
     demo.magnum("DELETE", "/clustertemplates/apps")

@@ -4,6 +4,8 @@
 //! A running step does it between its own calls, and otherwise the worker does. So the provisioner's records
 //! never have two writers.
 
+use std::time::Duration;
+
 use drivers_core::{DesiredCluster, Error, provision::EarlyGrowth};
 use model::{
     cluster,
@@ -11,8 +13,43 @@ use model::{
     nodegroup::queue::{self, Growth},
     operation::{self, Kind},
 };
+use tokio::time::Instant;
 
-use crate::{error::TaskError, shared::Shared};
+use crate::{error::TaskError, reconcile::pacer::Pacer, shared::Shared};
+
+/// The times between two repairs during a step: while the API is down, and otherwise.
+const URGENT: Duration = Duration::from_secs(8);
+const ROUTINE: Duration = Duration::from_secs(60);
+/// The first comes sooner, because a new node fails if it lacks something for long.
+const FIRST: Duration = Duration::from_secs(20);
+
+/// The repairs during one attempt at a step.
+pub(crate) struct Repairs {
+    /// The time of the last, or else of the attempt's start.
+    last: Instant,
+    interval: Duration,
+}
+
+impl Repairs {
+    pub(crate) fn begin() -> Self {
+        Self { last: Instant::now(), interval: FIRST }
+    }
+
+    pub(crate) async fn make_if_due(
+        &mut self,
+        shared: &Shared,
+        pacer: &mut Pacer<'_>,
+        (epoch, desired): (u64, &DesiredCluster),
+        is_api_down: bool,
+    ) -> Result<(), Error> {
+        if self.last.elapsed() >= if is_api_down { URGENT } else { self.interval } {
+            pacer.renew().await?;
+            repair(shared, epoch, desired).await;
+            *self = Self { last: Instant::now(), interval: ROUTINE };
+        }
+        Ok(())
+    }
+}
 
 /// Lets the provisioner repair the cluster and look for the cause of an outage.
 pub(crate) async fn repair(shared: &Shared, epoch: u64, desired: &DesiredCluster) {

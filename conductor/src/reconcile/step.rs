@@ -215,6 +215,7 @@ impl Step {
                 Box::pin(cluster::nodes::run(&self.shared, (step, job), &mark, desired, pacer)).await?;
             return self.with_nodes(desired, effect).await;
         }
+        let mut repairs = cluster::care::Repairs::begin();
         loop {
             let effect = match &self.act {
                 Act::Cluster(desired) => {
@@ -237,6 +238,10 @@ impl Step {
             }
             if let Act::Cluster(desired) = &self.act {
                 pacer.follow(desired).await;
+                if matches!(self.operation.kind(), Kind::ClusterRotate | Kind::ClusterCredentials) {
+                    Box::pin(repairs.make_if_due(&self.shared, &mut pacer, (self.epoch, desired), false))
+                        .await?;
+                }
             }
         }
     }

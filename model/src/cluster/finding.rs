@@ -98,6 +98,7 @@ codes! {
     AgentsMissing = "agents-missing" in "agents", InText("start or replace them");
     EtcdMemberDown = "etcd-member-down" in "etcd", InText("replace that master");
     ControlPlaneDown = "control-plane-down" in "control_plane", InText("replace that master");
+    ObjectsMissing = "objects-missing" in "warning.objects", InText("wait for the owner's repair");
     DnsRemoved = "dns-removed" in "dns.objects", InText("install a DNS server");
     DnsDown = "dns-down" in "dns", Fixed("look at the pods of the Deployment coredns in kube-system");
     ProxyDown = "kube-proxy-down" in "kube-proxy", Fixed("look at the pods of that DaemonSet in kube-system");
@@ -107,7 +108,10 @@ codes! {
     HealingPaused = "healing-paused" in "auto_healing", InText("repair or replace those nodes");
     EtcdFilling = "etcd-filling" in "warning.etcd_space", Fixed("delete objects that you do not need");
     WritesStalled = "writes-stalled" in "warning.writes", Fixed("look at the findings about etcd");
-    ObjectsMissing = "objects-missing" in "warning.objects", InText("wait for the owner's repair");
+    ProxyRemoved = "kube-proxy-removed" in "warning.kube-proxy",
+        Fixed("install it again, unless your pod network stands in for it");
+    NodeAddressReleased = "node-address-released" in "warning.addresses",
+        Fixed("resize any group, also to its present size, to get a new one");
     NodesDiffer = "nodes-differ" in "warning.nodes", InText("repeat or undo the last change");
     MasterUnlabelled = "master-unlabelled" in "warning.masters", InText("add the label");
     MastersCrowded = "masters-crowded" in "warning.placement", InText("replace all but one");
@@ -116,7 +120,7 @@ codes! {
     Ipv6SubnetDeleted = "ipv6-subnet-deleted" in "warning.ipv6", Fixed("create the subnet again");
     RestoreStopped = "restore-stopped" in "warning.restore", InText("restore a snapshot again");
     AdoptionOpen = "adoption-open" in "warning.adoption", Fixed("ask the cloud's operator");
-    CloudUnchecked = "cloud-unchecked" in "warning.cloud", Fixed("if that lasts, ask the cloud's operator");
+    CloudUnchecked = "cloud-unchecked" in "warning.cloud", Fixed("remove that cause, or ask the cloud's operator");
     EtcdUnchecked = "etcd-unchecked" in "warning.etcd", Fixed("check the masters' kubelets and etcd");
     UpdateRetried = "update-retried" in "warning.upkeep", Fixed("remove the cause, such as a webhook");
     Other = "other" in "*", Fixed("repair that part");

@@ -183,7 +183,7 @@ impl Run {
         if !self.is_idle() || self.cluster["status"].is_null() || site.has_inherited_nodes() {
             return None;
         }
-        let mut expected = site.expected_findings();
+        let mut expected = site.urgent_findings();
         if !site.api_works() {
             // etcd is reached through the API.
             expected.retain(|code| *code != Code::EtcdFull);

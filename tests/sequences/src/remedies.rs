@@ -108,7 +108,10 @@ impl Run {
             && [Code::AddressReleased, Code::AddressMoved].iter().any(|code| self.has_finding(*code))
         {
             let request = requests::of(&self.member, &self.cluster, Action::RenewAddress, 0).await?;
-            has_acted = self.send(Action::RenewAddress, &request.unwrap_or_default()).await?.starts_with('2');
+            let response = self.send(Action::RenewAddress, &request.unwrap_or_default()).await?;
+            has_acted = response.starts_with('2')
+                || (response.contains("associate the old address")
+                    && self.site.lock().restore_address().is_some());
         }
         if has_acted {
             self.site.lock().log(format_args!("REMEDY in the findings of {}", self.summary()));
@@ -229,6 +232,11 @@ impl Run {
             }
             _ => Action::Undo,
         };
+        self.request_for(action, round).await
+    }
+
+    /// Each `round` tries another snapshot.
+    async fn request_for(&self, action: Action, round: usize) -> Result<Option<(Action, Request)>> {
         let request = match action {
             Action::RestoreSnapshot => requests::restore(&self.member, round, None).await?,
             _ => requests::of(&self.member, &self.cluster, action, 0).await?,

@@ -173,7 +173,7 @@ impl Run {
             Action::BackUpMembers => self.back_up().await?,
             Action::RestoreMembers => {
                 // The manual asks for a backup after each CA rotation and each step of an adoption, because
-                // nothing else holds their results.
+                // nothing else holds their results. The same goes for a resource that has lost its mark.
                 if self.backup.2 != self.site.lock().milestones() {
                     self.back_up().await?;
                 }

@@ -39,11 +39,6 @@ use crate::{
 /// The shortest pause before a busy provisioner is asked again.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
 
-/// The times between two repairs during a wait: while the API is down, and otherwise.
-const URGENT_CARE: Duration = Duration::from_secs(8);
-const ROUTINE_CARE: Duration = Duration::from_secs(60);
-/// The first comes sooner, because a new node fails if it lacks something for long.
-const FIRST_CARE: Duration = Duration::from_secs(20);
 /// The time between two steps toward the nodes of a queued resize.
 const GROWTH_POLL: Duration = Duration::from_secs(3);
 
@@ -67,10 +62,9 @@ pub(crate) struct NodeChange<'a> {
     pacer: Pacer<'a>,
     /// Whether the engine drains its nodes.
     drains: bool,
-    /// The times of the attempt's last repair and of its last look at a queued resize, or else of its start.
-    repaired: Instant,
+    repairs: care::Repairs,
+    /// The time of the attempt's last look at a queued resize, or else of its start.
     grown: Instant,
-    routine_care: Duration,
 }
 
 /// Runs a step for which [`changes_nodes`] holds, until it has finished.
@@ -83,7 +77,6 @@ pub(crate) async fn run(
 ) -> Result<Effect, Error> {
     let provisioner = shared.registry.provisioner(desired)?;
     let drains = engine::drains(shared, desired, job).await;
-    let now = Instant::now();
     let mut change = NodeChange {
         shared,
         provisioner: &*provisioner,
@@ -92,9 +85,8 @@ pub(crate) async fn run(
         job,
         pacer,
         drains,
-        repaired: now,
-        grown: now,
-        routine_care: FIRST_CARE,
+        repairs: care::Repairs::begin(),
+        grown: Instant::now(),
     };
     if [UPGRADE_NODES, CHANGE_NODES].contains(&step) {
         change.check_roll().await?;
@@ -296,13 +288,8 @@ impl<'a> NodeChange<'a> {
 
     /// Does the work that [an operation must not keep out](care), if that is due.
     async fn take_care(&mut self, is_api_down: bool) -> Result<(), Error> {
-        let interval = if is_api_down { URGENT_CARE } else { self.routine_care };
-        if self.repaired.elapsed() >= interval {
-            self.pacer.renew().await?;
-            care::repair(self.shared, self.mark.epoch, self.desired).await;
-            self.repaired = Instant::now();
-            self.routine_care = ROUTINE_CARE;
-        }
+        let cluster = (self.mark.epoch, self.desired);
+        self.repairs.make_if_due(self.shared, &mut self.pacer, cluster, is_api_down).await?;
         if self.grown.elapsed() >= GROWTH_POLL {
             self.pacer.renew().await?;
             care::grow(self.shared, self.mark.epoch, self.desired).await;

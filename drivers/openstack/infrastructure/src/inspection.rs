@@ -9,7 +9,7 @@ use crate::{
     observation::{Observation, Presence},
     report::Problem,
     role::Role,
-    spec::{NodeId, Spec, Tier},
+    spec::{Node, NodeId, Spec, Tier},
 };
 
 /// The result of [`Reconciler::repair`](crate::Reconciler::repair).
@@ -29,6 +29,8 @@ pub struct Inspection {
     pub api_port_without_address: Option<String>,
     /// The largest set of masters on one host, if it has several.
     pub on_one_host: Vec<NodeId>,
+    /// The nodes whose floating IP has been deleted, unless that is the API's.
+    pub without_address: Vec<NodeId>,
     /// The states that can explain an outage.
     pub causes: Vec<Cause>,
 }
@@ -48,7 +50,12 @@ impl Inspection {
         }
         missing.retain(lacks);
         let objection = gate::check_balancer(spec, ledger, observation, spec.pool_masters()).err();
+        let has_lost_address = |(id, node): &(&NodeId, &Node)| {
+            let is_api = spec.balancer.is_none() && node.tier == Tier::Masters;
+            !is_api && node.booted_address.is_some() && lacks(&Role::Address((*id).clone()))
+        };
         Self {
+            without_address: spec.nodes.iter().filter(has_lost_address).map(|(id, _)| id.clone()).collect(),
             repairs: Vec::new(),
             is_transient: matches!(objection, Some(Objection::Transient(_))),
             balancer: objection.map(|(Objection::Final(reason) | Objection::Transient(reason))| reason),

@@ -17,6 +17,7 @@ use crate::{
     records::{
         errand::Errand,
         head::{ADDRESS, Renewal, Upkeep},
+        slot::Slot,
         state::State,
     },
     rotation::errand,
@@ -24,6 +25,11 @@ use crate::{
 
 fn recorded(state: &State) -> Option<&str> {
     state.endpoint()?.floating.as_deref()
+}
+
+/// Returns a master that can run no errand.
+fn unreachable_master(state: &State) -> Option<&Slot> {
+    state.booted_masters().find(|slot| slot.claim.is_none())
 }
 
 /// Records the request for a new address.
@@ -36,10 +42,10 @@ pub(crate) async fn renew(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
     if owned.state.head.renewal.is_some() && !is_allocated(&owned.state) {
         return Ok(());
     }
-    if let Some(master) = owned.state.booted_masters().find(|slot| slot.claim.is_none()) {
+    if let Some(master) = unreachable_master(&owned.state) {
         return Err(Error::Refused(format!(
-            "{} cannot get a certificate for a new address, because Jeroboam has not booted it; have an \
-             operator allocate the old address again",
+            "{} cannot get a certificate for a new address, because it was adopted or found by a resync; \
+             associate the old address again, which an operator can allocate if it was deleted",
             master.name()
         )));
     }
@@ -68,8 +74,8 @@ fn give_up(state: &mut State, role: Role, now_ms: u64) -> Result<(), Error> {
     let mut changes = Vec::new();
     match state.ledger.live(&role) {
         Some(entry) if entry.state == EntryState::Borrowed => changes.push(Change::Forget(entry.serial)),
-        // The gate keeps one that its user has moved.
-        Some(entry) => changes.push(Change::Condemn(entry.serial)),
+        // If it still exists, its user has moved it, perhaps to another port of the cluster. It stays theirs.
+        Some(entry) => changes.extend([Change::Condemn(entry.serial), Change::Forget(entry.serial)]),
         None => {}
     }
     changes.push(Change::Retry(role));
@@ -150,14 +156,26 @@ pub(super) async fn check(owned: &mut OwnedCluster<'_>, inspection: &Inspection)
     };
     // An operator may have allocated the address again, which gives it an ID that the ledger lacks.
     let listed = Collection::FLOATING_IPS.with(&owned.session, "floating_ip_address", address).await;
-    let renewal = format!("run `jeroboam cluster renew-address {}`", owned.uuid);
+    let others = Collection::FLOATING_IPS.with(&owned.session, "port_id", port).await;
+    let others = others.map_err(failed("the floating IPs"))?;
+    let other = others
+        .iter()
+        .filter_map(|found| found["floating_ip_address"].as_str())
+        .find(|other| *other != address);
+    let first = other
+        .map(|other| format!("disassociate {other:.50} from the API's port, and then "))
+        .unwrap_or_default();
+    let renewal = match unreachable_master(&owned.state) {
+        Some(_) => String::new(),
+        None => format!("run `jeroboam cluster renew-address {}`, or ", owned.uuid),
+    };
     let finding = match listed.map_err(failed("the API's floating IP"))?.first() {
         Some(found) if found["port_id"] == port => None,
         Some(_) => Some(Code::AddressMoved.text(&format!(
-            "the floating IP {address} does not lead to the API; associate it with the port {port}, or {renewal}"
+            "the floating IP {address} does not lead to the API; {first}{renewal}associate it with the port {port}"
         ))),
         None => Some(Code::AddressReleased.text(&format!(
-            "the floating IP {address} was deleted; {renewal}, or have an operator allocate it again for the \
+            "the floating IP {address} was deleted; {first}{renewal}have an operator allocate it again for the \
              port {port}"
         ))),
     };

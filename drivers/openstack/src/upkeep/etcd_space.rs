@@ -83,7 +83,7 @@ fn next_step(members: &[Member], is_full: bool, is_silent_one: bool) -> Option<S
     Some(Step::Defragment(&member.master))
 }
 
-/// Reads the members' sizes, takes the next step, and updates the findings. Returns whether it has taken one.
+/// Reads the members' sizes, takes the next step, and updates the findings. Returns whether a repair is under way.
 pub(super) async fn keep_room(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result<bool, Error> {
     let masters = Vec::from_iter(
         owned.state.masters().map(Slot::serving).filter(|slot| slot.has_booted()).map(Slot::name),
@@ -105,7 +105,9 @@ pub(super) async fn keep_room(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Re
     let no_space = Vec::from_iter(alarms.iter().filter(|alarm| alarm.kind == AlarmKind::NoSpace));
     let is_full = !no_space.is_empty();
     let step = next_step(&members, is_full, failure.is_some());
-    report(owned, &members, &alarms, step.is_some());
+    let awaits_turn =
+        is_full && members.iter().any(|member| member.size() >= HAS_ROOM && member.in_use() < HAS_ROOM);
+    report(owned, &members, &alarms, step.is_some() || awaits_turn);
     if is_full {
         api.compact_etcd(&first.master, first.status.revision).await?;
     }
@@ -125,7 +127,7 @@ pub(super) async fn keep_room(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Re
             tracing::warn!(cluster = %owned.uuid, "cleared etcd's alarm, because it has room again");
             owned.state.head.set(Code::EtcdFull, None);
         }
-        None => return Ok(false),
+        None => return Ok(awaits_turn),
     }
     Ok(true)
 }

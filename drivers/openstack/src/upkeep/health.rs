@@ -111,7 +111,8 @@ pub(super) async fn check_in_operation(
     if is_full || matches!(api.have_writes_stalled().await, Ok(true)) {
         Box::pin(etcd_space::keep_room(owned, &api)).await?;
     }
-    if is_ready {
+    // An errand would hold up the nodes' part in a rotation.
+    if is_ready && owned.state.followers.values().all(|follower| follower.is_only_for_errand) {
         Box::pin(objects::restore(owned, &api)).await?;
     }
     Ok(())
@@ -157,6 +158,10 @@ fn check_nodes(state: &mut State, desired: &DesiredCluster, inspection: &Inspect
     let crowded = inspection.on_one_host.iter().filter_map(|id| state.slots.get(id));
     let crowded = summary(crowded.map(Slot::name), ", ");
     let placement = (!crowded.is_empty()).then(|| format!("{crowded} run on one host; replace all but one"));
+    let unreachable = inspection.without_address.iter().filter_map(|id| state.slots.get(id));
+    let unreachable = summary(unreachable.map(Slot::name), ", ");
+    let released = format!("the floating IP of {unreachable} has been deleted");
+    state.head.set(Code::NodeAddressReleased, (!unreachable.is_empty()).then_some(released));
     let diverged = divergence::first(desired, state);
     let lingering = lingering_server(state);
     state.head.note("warning.placement", placement);

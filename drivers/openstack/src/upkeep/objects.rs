@@ -96,6 +96,10 @@ pub(super) async fn restore(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Resu
     let removal = "CoreDNS and the Service kube-dns have been deleted; create that Service for a DNS server of \
                    your own, or without a server to get CoreDNS back";
     head.set(Code::DnsRemoved, (!has_dns && !present.contains(DNS_SERVICE)).then(|| removal.to_owned()));
+    let needs_proxy = owned.desired.template.network_driver.as_deref() != Some("cilium");
+    let lacks_proxy = needs_proxy && head.known_objects.contains(PROXY) && !present.contains(PROXY);
+    let removal = "the DaemonSet kube-proxy has been deleted, so new nodes may reach no Service";
+    head.set(Code::ProxyRemoved, lacks_proxy.then(|| removal.to_owned()));
 
     let deleted = deleted(&present, &head.known_objects, has_dns);
     if deleted.is_empty() {
@@ -117,9 +121,10 @@ pub(super) async fn restore(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Resu
         Some(owing) => {
             format!("deleted: {names}; wait until {} has created that again", owing.replace(';', ","))
         }
-        None => format!(
-            "deleted: {names}; wait for the next attempt, which needs a master that Jeroboam has booted"
-        ),
+        None if may_begin => {
+            format!("deleted: {names}; replace a master, because none that Jeroboam has booted is ready")
+        }
+        None => format!("deleted: {names}; wait for the next repair, which comes ten minutes after the last"),
     };
     owned.state.head.set(Code::ObjectsMissing, Some(finding));
     Ok(true)

@@ -51,7 +51,8 @@ impl Etcd {
         data > 0
     }
 
-    fn maintain(&mut self, member: &str, path: &str, body: &Value) -> Option<Value> {
+    /// `active` are the addresses of the members that run.
+    fn maintain(&mut self, member: &str, active: &[String], path: &str, body: &Value) -> Option<Value> {
         let space = &mut self.space;
         let in_use = space.data + space.history;
         match path {
@@ -66,7 +67,7 @@ impl Etcd {
             // A member that is still at its quota raises the alarm again with the next write.
             "/v3/maintenance/alarm" => {
                 let is_at_quota = |address| space.files.get(address).copied().unwrap_or(in_use) >= 100;
-                space.has_alarm = self.members.keys().any(is_at_quota);
+                space.has_alarm = active.iter().any(is_at_quota);
             }
             "/v3/kv/compaction" => space.history = 0,
             "/v3/maintenance/defragment" => drop(space.files.insert(member.to_owned(), in_use)),
@@ -197,6 +198,8 @@ impl Site {
 
     /// Responds as etcd's JSON gateway. A member's ID is its address.
     pub(super) fn call_etcd(&mut self, member: &str, path: &str, body: &Value) -> Answer {
+        let active = self.guests.values().filter(|guest| self.runs_etcd(guest));
+        let active = Vec::from_iter(active.map(|guest| guest.address.clone()));
         let result = match path {
             "/v3/cluster/member/list" => Ok(etcd::member_list(self.etcd.members.keys().map(String::as_str))),
             "/v3/cluster/member/remove" => self
@@ -210,7 +213,10 @@ impl Site {
                 self.etcd.snapshots.push((self.kubernetes.clone(), self.etcd.minor.clone()));
                 Ok(format!("{}\n{}\n", line(bytes.as_bytes()), line(&Sha256::digest(&bytes))).into())
             }
-            _ => self.etcd.maintain(member, path, body).ok_or_else(|| format!("{path} is not simulated")),
+            _ => self
+                .etcd
+                .maintain(member, &active, path, body)
+                .ok_or_else(|| format!("{path} is not simulated")),
         };
         result.map_or_else(
             |message| Answer::plain(503, json!({"message": message})),

@@ -248,9 +248,11 @@ impl Site {
         self.nodes().filter(|guest| guest.is_master)
     }
 
-    /// The last bundle of CAs that a rotation has given a node, and the progress of an adoption.
+    /// The last bundle of CAs that a rotation has given a node, the progress of an adoption, and the
+    /// resources without a mark.
     pub(crate) fn milestones(&self) -> String {
-        format!("{} {:?}", self.last_cas, self.adoption.as_ref().map(|adoption| adoption.moves))
+        let moves = self.adoption.as_ref().map(|adoption| adoption.moves);
+        format!("{} {moves:?} {:?}", self.last_cas, self.unmarked_resources())
     }
 
     pub(crate) fn nodes_work(&self) -> bool {

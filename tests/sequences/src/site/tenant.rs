@@ -7,7 +7,7 @@
 use model::cluster::finding::Code;
 use serde_json::{Value, json};
 
-use super::{Site, items, nodes::Guest, text};
+use super::{Site, USER_ADDRESS, items, nodes::Guest, text};
 use crate::sequence::Action;
 
 /// What stops working while an edit lasts.
@@ -25,6 +25,17 @@ pub(super) enum Effect {
     Api,
 }
 
+impl Effect {
+    fn concerns(&self, node: &Guest) -> bool {
+        match self {
+            Self::Nothing => false,
+            Self::Server(id) => node.server == *id,
+            Self::Address(address) => node.address == *address,
+            Self::AllGuests | Self::Routing | Self::Api => true,
+        }
+    }
+}
+
 /// A change to one field. It lasts while the field has that value.
 #[derive(Clone, Debug)]
 pub(super) struct Edit {
@@ -37,6 +48,8 @@ pub(super) struct Edit {
     effect: Effect,
     /// The finding that must name it. Without one, the owner must repair it.
     code: Option<Code>,
+    /// Whether it has stopped something that the owner saw working.
+    is_noticeable: bool,
 }
 
 /// A resource by its collection and its ID.
@@ -53,7 +66,7 @@ impl Site {
             Action::EditServer => self.edit_server(choice % 10, &self.node_of(choice / 10)?),
             Action::EditPort => self.edit_port(choice % 10, &self.node_of(choice / 10)?),
             Action::EditVolume => self.edit_volume(choice % 4, &self.node_of(choice / 4)?),
-            Action::EditAddress => self.edit_address(choice % 4),
+            Action::EditAddress => self.edit_address(choice % 6),
             Action::EditNetwork => self.edit_network(choice % 6),
             Action::EditGroups => self.edit_groups(choice % 4),
             Action::EditBalancer => self.edit_balancer(choice % 6),
@@ -67,6 +80,10 @@ impl Site {
         nodes.get((number / 2).checked_rem(nodes.len())?).copied().cloned()
     }
 
+    fn is_noticeable(&self, effect: &Effect) -> bool {
+        self.api_works() && self.working_nodes().any(|node| effect.concerns(node))
+    }
+
     fn set(
         &mut self,
         (kind, id): Target<'_>,
@@ -75,6 +92,7 @@ impl Site {
         effect: Effect,
         code: Option<Code>,
     ) -> Option<()> {
+        let is_noticeable = self.is_noticeable(&effect);
         let (parent, name) = field.rsplit_once('/')?;
         let value = &mut self.cloud.resources.find_mut(kind, id)?.pointer_mut(parent)?[name];
         let mut before = std::mem::replace(value, after.clone());
@@ -82,7 +100,16 @@ impl Site {
         if let Some(earlier) = self.edits.iter().position(is_earlier) {
             before = self.edits.remove(earlier).before;
         }
-        self.edits.push(Edit { kind, id: id.to_owned(), field: Some(field), before, after, effect, code });
+        self.edits.push(Edit {
+            kind,
+            id: id.to_owned(),
+            field: Some(field),
+            before,
+            after,
+            effect,
+            code,
+            is_noticeable,
+        });
         Some(())
     }
 
@@ -91,6 +118,7 @@ impl Site {
     }
 
     fn delete(&mut self, (kind, id): Target<'_>, effect: Effect, code: Option<Code>) {
+        let is_noticeable = self.is_noticeable(&effect);
         self.cloud.resources.all(kind).retain(|resource| resource["id"] != id);
         self.protected.retain(|(_, protected)| protected != id);
         for address in self.cloud.resources.all("floatingips") {
@@ -99,7 +127,16 @@ impl Site {
             }
         }
         let [before, after] = [Value::Null, Value::Null];
-        self.edits.push(Edit { kind, id: id.to_owned(), field: None, before, after, effect, code });
+        self.edits.push(Edit {
+            kind,
+            id: id.to_owned(),
+            field: None,
+            before,
+            after,
+            effect,
+            code,
+            is_noticeable,
+        });
     }
 
     fn edit_server(&mut self, entry: usize, node: &Guest) -> Option<()> {
@@ -184,7 +221,19 @@ impl Site {
                 self.delete(address, Effect::Api, Some(Code::AddressReleased));
                 Some(())
             }
-            _ => self.set_harmless(address, "/description", "".into()),
+            3 => self.set_harmless(address, "/description", "".into()),
+            _ => {
+                let port = self.port_at(&self.node_of(1)?.address)?["id"].clone();
+                let own =
+                    self.cloud.resources.list("floatingips").iter().find(|own| own["port_id"] == port)?;
+                let own = text(&own["id"]).to_owned();
+                self.delete(("floatingips", &own), Effect::Nothing, None);
+                if entry == 4 {
+                    return Some(());
+                }
+                self.protected.push(("floatingips", id.clone()));
+                self.set(address, "/port_id", port, Effect::Api, Some(Code::AddressMoved))
+            }
         }
     }
 
@@ -288,13 +337,45 @@ impl Site {
 
     /// The findings that the present outages call for.
     pub(crate) fn expected_findings(&self) -> Vec<Code> {
-        let is_felt = |edit: &&Edit| match &edit.effect {
-            Effect::Server(id) => self.nodes().any(|node| node.server == *id),
-            Effect::Address(address) => self.nodes().any(|node| node.address == *address),
-            _ => true,
-        };
+        self.findings_for(|_| true)
+    }
+
+    /// Those whose cause has given the owner a new symptom.
+    pub(crate) fn urgent_findings(&self) -> Vec<Code> {
+        self.findings_for(|edit| edit.is_noticeable)
+    }
+
+    fn findings_for(&self, is_selected: impl Fn(&Edit) -> bool) -> Vec<Code> {
+        let is_felt = |edit: &&Edit| is_selected(edit) && self.nodes().any(|node| edit.effect.concerns(node));
         let of_edits = self.edits.iter().filter(is_felt).filter_map(|edit| edit.code);
         of_edits.chain(self.etcd.is_full().then_some(Code::EtcdFull)).collect()
+    }
+
+    /// The resources from which a user has removed the mark or the port by which restored members would find
+    /// them.
+    pub(super) fn unmarked_resources(&self) -> Vec<&str> {
+        let is_of_mark = |edit: &&Edit| matches!(edit.field, Some("/description" | "/metadata"));
+        let addresses = self.cloud.resources.list("floatingips").iter();
+        let loose =
+            addresses.filter(|address| address["port_id"].is_null() && address["description"].is_string());
+        let unmarked = self.edits.iter().filter(is_of_mark).map(|edit| edit.id.as_str());
+        unmarked.chain(loose.map(|address| text(&address["id"]))).collect()
+    }
+
+    /// Associates the API's address again. An operator allocates one that was deleted.
+    pub(crate) fn restore_address(&mut self) -> Option<()> {
+        let port = self.port_at(&self.endpoint.0)?["id"].clone();
+        if let Some(moved) = self.api_address().filter(|_| self.endpoint.1 != USER_ADDRESS).cloned() {
+            self.protected.retain(|(_, id)| moved["id"] != *id);
+        } else if self.api_address().is_none() {
+            let new =
+                self.cloud.resources.add("floatingips", json!({"floating_ip_address": self.endpoint.1}));
+            self.protected.push(("floatingips", text(&new["id"]).to_owned()));
+        }
+        let id = text(&self.api_address()?["id"]).to_owned();
+        self.cloud.resources.find_mut("floatingips", &id)?["port_id"] = port;
+        self.pass();
+        Some(())
     }
 
     /// Whether the user could end an outage without any loss.

@@ -53,6 +53,8 @@ impl Client<'_> {
         let mut strays = Strays::default();
         // The cluster's ports, by which its floating IPs are found.
         let mut ports = Vec::new();
+        // The servers on them.
+        let mut servers = BTreeSet::new();
 
         let tagged = [Kind::Server, Kind::ServerGroup, Kind::Volume, Kind::Balancer];
         let results = join_all(tagged.map(|kind| self.search(kind, &[]))).await;
@@ -94,9 +96,18 @@ impl Client<'_> {
             for port in listed.iter().filter_map(|found| parse::resource(Kind::Port, found, "")) {
                 if port.mark.starts_with(&sieve.prefix) {
                     ports.push(port.id);
+                    servers.extend(port.servers);
                 }
             }
             strays.found.extend(sieve.select(Kind::Port, &listed));
+        }
+        // A user may have removed a server's tag, and its port must not pass for an unused one.
+        servers.retain(|id| {
+            !sieve.known.contains(id) && strays.found.iter().all(|stray| stray.resource.id != *id)
+        });
+        for id in servers {
+            let server = self.show(Kind::Server, &id).await?;
+            strays.found.extend(server.and_then(|server| sieve.stray(Kind::Server, &server)));
         }
         // Extra ports may be on any network, even on one that only a lost change has named.
         if strays.found.iter().any(|stray| matches!(stray.kind, Kind::Port | Kind::Server)) {
