@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use http::{HeaderName, HeaderValue, Response, StatusCode, header};
-use model::{Class, Fault, Refusal};
+use model::{Class, Fault, Refusal, cluster::declined::Declined};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -378,7 +378,12 @@ impl From<raft::Error> for Error {
                 cause: Some(message),
                 ..Self::busy(format!("member {to} cannot be reached at the moment"))
             },
-            raft::Error::Refused(_) => Self::class(Class::Conflict, message),
+            raft::Error::Refused(_) => match Declined::of_text(&message) {
+                Some((code, sentence)) => {
+                    Self::class(Class::Conflict, sentence.to_owned()).coded(code.word())
+                }
+                None => Self::class(Class::Conflict, message),
+            },
             raft::Error::TooLarge { limit, .. } => Self::too_large(limit),
             raft::Error::Storage(_) => Self::internal(message),
         }

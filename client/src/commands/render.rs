@@ -106,6 +106,10 @@ pub(super) fn cluster(cluster: &Document<Cluster>) -> String {
     if let Value::Object(fields) = &mut fields {
         fields.retain(|name, _| name != "findings");
     }
+    // A finding stands for each warning. Members from before the findings send none.
+    if let Some(Value::Object(parts)) = fields.get_mut("health_status_reason") {
+        parts.retain(|part, _| cluster.findings.is_empty() || !part.starts_with("warning."));
+    }
     let mut text = object(&fields);
     for Finding { code, warning, cause, remedy } in &cluster.findings {
         let severity = if *warning { "Warning" } else { "Problem" };

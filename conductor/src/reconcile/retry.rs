@@ -47,6 +47,19 @@ pub fn judge(kind: Kind, error: &Error, attempts: u32, limit: u32, rng: &dyn Ran
     Verdict::Again(pause(attempts, error.retry_after(), rng))
 }
 
+/// Returns the reason to record for a failed call. A transient error is often only a library's text, so a
+/// cluster's operation that ends with one also gets a remedy.
+pub fn reason(kind: Kind, error: &Error, verdict: &Verdict) -> String {
+    if kind.updates() && *verdict == Verdict::Fail && !error.is_final() {
+        return format!(
+            "{:.700}; this did not end by itself, so look for its cause in the cluster's health, and then retry \
+             the operation",
+            error.to_string()
+        );
+    }
+    error.to_string()
+}
+
 /// Returns the error for a call that was not made for lack of a lease; `None` if the step simply starts
 /// again.
 pub fn not_called(kind: Kind) -> Option<Error> {
@@ -85,6 +98,14 @@ mod tests {
         assert_eq!(judge(Kind::ContainerStart, &timeout(), 1, 3, &Never), Verdict::Again(FIRST));
         assert_eq!(judge(Kind::ContainerStart, &timeout(), 2, 3, &Never), Verdict::Again(FIRST * 2));
         assert_eq!(judge(Kind::ContainerStart, &timeout(), 3, 3, &Never), Verdict::Fail);
+    }
+
+    #[test]
+    fn a_lasting_transient_error_gets_a_remedy() {
+        let lasting = reason(Kind::ClusterResize, &timeout(), &Verdict::Fail);
+        assert!(lasting.starts_with("no response: silence; ") && lasting.ends_with("retry the operation"));
+        assert_eq!(reason(Kind::ClusterResize, &timeout(), &Verdict::Again(FIRST)), "no response: silence");
+        assert_eq!(reason(Kind::ClusterResize, &Error::Refused("no".to_owned()), &Verdict::Fail), "no");
     }
 
     #[test]

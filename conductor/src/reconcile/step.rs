@@ -521,7 +521,8 @@ impl Step {
         }
         let pause = if let Verdict::Again(pause) = verdict { pause } else { Duration::ZERO };
         let in_doubt = error.outcome_unknown().then_some(residual);
-        let mut end = self.end(outcome, Some(error.to_string()), ends);
+        let reason = retry::reason(self.operation.kind(), error, &verdict);
+        let mut end = self.end(outcome, Some(reason), ends);
         end.set_failure(error.failure());
         if matches!(verdict, Verdict::Again(_)) {
             self.shared.metrics.retried(self.plan.name);

@@ -79,7 +79,7 @@ async fn a_swarm_describes_itself() {
 
 containers!(holds);
 
-fn container() -> DesiredContainer {
+pub(crate) fn container() -> DesiredContainer {
     let spec =
         ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
     DesiredContainer { id: ContainerId::new(Uuid::from_u128(8)), spec, ..DesiredContainer::default() }

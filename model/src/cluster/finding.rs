@@ -81,6 +81,7 @@ codes! {
     BalancerBroken = "balancer-broken" in "load_balancer", InText("wait for the owner's repair");
     BalancerDisabled = "balancer-disabled" in "load_balancer", Fixed("enable it");
     EtcdFull = "etcd-full" in "etcd.space", InText("delete objects that you do not need");
+    EtcdMemberFull = "etcd-member-full" in "etcd.space", Fixed("reboot or replace that master");
     EtcdCorrupt = "etcd-corrupt" in "etcd.data", Fixed("replace that master, or restore a snapshot");
     MasterNotMember = "master-not-member" in "etcd.members", InText("replace that master");
     MasterUnrecorded = "master-unrecorded" in "etcd.members", InText("run `jeroboam cluster resync`");
@@ -93,7 +94,7 @@ codes! {
         Fixed("reboot or replace the masters that hang, and check that Jeroboam can reach the API's address");
     ApiUnavailable = "api-unavailable" in "api",
         Fixed("check that the masters run, and that Jeroboam can reach the API's address");
-    NodesDeleted = "nodes-deleted" in "nodes", InText("replace the master");
+    NodesDeleted = "nodes-deleted" in "nodes", InText("reboot the servers");
     NodeNotReady = "node-not-ready" in "*.Ready", Fixed("reboot or replace a node that stays down");
     AgentsMissing = "agents-missing" in "agents", InText("start or replace them");
     EtcdMemberDown = "etcd-member-down" in "etcd", InText("replace that master");

@@ -21,6 +21,7 @@ pub mod change;
 pub(crate) mod completion;
 pub(crate) mod create;
 pub(crate) mod credentials;
+pub mod declined;
 pub(crate) mod delete;
 pub mod finding;
 pub mod heal;

@@ -159,7 +159,10 @@ impl Api {
             "/api/v1/namespaces/kube-system/configmaps/jeroboam-addons",
             json!({"data": {"flannel": "ok"}}),
         );
-        kubernetes.set("/api/v1/namespaces/kube-system/configmaps/kubelet-config", json!({}));
+        kubernetes.set(
+            "/api/v1/namespaces/kube-system/configmaps/kubelet-config",
+            json!({"data": {"kubelet": ""}}),
+        );
         kubernetes.compact();
         Self { kubernetes, responses: HashMap::new(), heartbeat: None }
     }

@@ -48,6 +48,7 @@ impl Run {
         };
         let is_sound = self.is_idle()
             && !self.has_failed
+            && !self.has_lost_ca
             && site.nodes_work()
             && !site.is_damaged()
             && !site.etcd.is_full()
@@ -195,7 +196,13 @@ impl Run {
         let is_blind =
             site.faults.iter().any(|fault| (Action::NovaDown..=Action::OctaviaDown).contains(fault));
         // Another cause may have to go first.
-        let others = [Code::RecordsOutdated, Code::EtcdLost, Code::EtcdFull, Code::AddressRenewing];
+        let others = [
+            Code::RecordsOutdated,
+            Code::EtcdLost,
+            Code::EtcdFull,
+            Code::EtcdMemberFull,
+            Code::AddressRenewing,
+        ];
         let is_named = expected.iter().chain(&others).any(|code| self.has_finding(*code));
         let missing = expected.first().filter(|_| !is_named && !is_blind)?;
         Some(format!("the health does not name {}", missing.word()))

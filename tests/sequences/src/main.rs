@@ -44,7 +44,7 @@ enum Command {
         #[arg(long, default_value_t = 0)]
         from: usize,
         /// The number of seeds. The default has every ordered pair of actions.
-        #[arg(long, default_value_t = Action::ordinary().len().pow(2).div_ceil(2))]
+        #[arg(long, default_value_t = Sequence::seeds_for_all_pairs())]
         count: usize,
         /// The steps of each sequence
         #[arg(long, default_value_t = 12)]

@@ -43,7 +43,7 @@ pub(crate) struct Installation {
     site: SharedSite,
     platform: Platform,
     keyring: Keyring,
-    snapshots: tempfile::TempDir,
+    snapshots: Option<tempfile::TempDir>,
     disk: SimDisk,
 }
 
@@ -56,6 +56,8 @@ pub(crate) struct Member {
 
 pub(crate) struct Response {
     pub status: u16,
+    /// The stable code of a refusal, or empty.
+    pub code: String,
     pub body: Bytes,
 }
 
@@ -118,7 +120,7 @@ fn credentials(name: &str) -> Credentials {
 }
 
 impl Installation {
-    pub(crate) async fn bootstrap(site: SharedSite) -> Result<(Self, Member)> {
+    pub(crate) async fn bootstrap(site: SharedSite, has_store: bool) -> Result<(Self, Member)> {
         let executor = Executor::current()?;
         let rng = Arc::new(Seeded(Mutex::new(testkit::RandomSource::seeded(0))));
         let platform = Platform {
@@ -129,7 +131,8 @@ impl Installation {
             rest: executor,
         };
         // The store flushes each file, which costs nothing in memory.
-        let snapshots = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir())?;
+        let directory = || tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir());
+        let snapshots = has_store.then(directory).transpose()?;
         let keyring = Keyring::read(Keyring::generate()?.text().unwrap_or_default())?;
         let new = Self { site, platform, keyring, snapshots, disk: SimDisk::new(0) };
         let store = Store::create(new.disk.attach(), new.platform.id(), 1).await?;
@@ -209,7 +212,10 @@ impl Installation {
             cloud,
             join_url: "https://member.test/v1/join".to_owned(),
             autoscaler_address: None,
-            snapshots: Some(drivers_openstack::Store::Directory(self.snapshots.path().to_owned())),
+            snapshots: self
+                .snapshots
+                .as_ref()
+                .map(|store| drivers_openstack::Store::Directory(store.path().to_owned())),
             tunnels: false,
             exempts_new_nodes: true,
             registry_mirrors: std::collections::BTreeMap::new(),
@@ -262,8 +268,9 @@ impl Installation {
         );
         let catalog = drivers::CATALOG;
         let lookups = Some(Arc::new(lookups));
+        let snapshots = self.snapshots.is_some();
         let settings =
-            api::Settings { catalog, keyring, lookups, snapshots: true, trusts: true, ..Default::default() };
+            api::Settings { catalog, keyring, lookups, snapshots, trusts: true, ..Default::default() };
         let token = |name, role| {
             format!(
                 "[[token]]\ntoken = '{name}'\nproject_id = '{name}'\nuser_id = '{name}'\nroles = ['{role}', \
@@ -315,8 +322,10 @@ impl Member {
             .clone()
             .oneshot(request.body(if body.is_null() { Body::empty() } else { body.to_string().into() })?)
             .await?;
+        let code = response.headers().get("jeroboam-code").and_then(|code| code.to_str().ok());
         Ok(Response {
             status: response.status().as_u16(),
+            code: code.unwrap_or_default().to_owned(),
             body: response.into_body().collect().await?.to_bytes(),
         })
     }

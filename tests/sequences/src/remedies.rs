@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use model::cluster::finding::Code;
+use model::cluster::{declined::Declined, finding::Code};
 use serde_json::Value;
 use testkit::backend::magnum::MagnumCluster;
 
@@ -56,8 +56,13 @@ fn node_to_replace<'a>(health: &'a str, reason: &'a str, refusal: &str, refusals
 }
 
 impl Run {
-    pub(crate) async fn recover(&mut self) -> Result<()> {
+    /// Returns `false` if the cluster has met one of the README's limits, for which no remedy exists.
+    pub(crate) async fn recover(&mut self) -> Result<bool> {
         self.site.lock().end_faults();
+        if self.has_lost_ca {
+            self.await_idle().await?;
+            return Ok(false);
+        }
         let mut refusal = String::new();
         let mut refusals = 0;
         let mut tried = Vec::new();
@@ -70,7 +75,7 @@ impl Run {
                 self.await_idle().await?;
             }
             if self.is_well() {
-                return Ok(());
+                return Ok(true);
             }
             if self.follow_findings().await? {
                 continue;
@@ -84,6 +89,12 @@ impl Run {
                 refusal.clear();
                 continue;
             };
+            if action == Action::RestoreSnapshot {
+                self.check_restore_is_needed().await?;
+                if !self.shape.has_store() {
+                    return Ok(false);
+                }
+            }
             let response = self.send(action, &request).await?;
             self.site.lock().log(format_args!("{} {}: {response}", request.0, request.1));
             tried.push(format!("{action:?} {response:.90}"));
@@ -98,9 +109,19 @@ impl Run {
         )
     }
 
+    /// Invariant 10: a restore loses data, so it must be no remedy while etcd has a quorum. An unfinished
+    /// restore has given up that data already.
+    async fn check_restore_is_needed(&self) -> Result<()> {
+        let has_quorum = self.site.lock().has_quorum();
+        let is_repeated = text(&requests::last_operation(&self.member).await?["kind"]).contains("restore");
+        ensure!(!has_quorum || is_repeated, "invariant 10, the only remedy loses data: {}", self.summary());
+        Ok(())
+    }
+
     /// Applies the remedies that need no operation, which lose no data. Returns whether there was one.
     async fn follow_findings(&mut self) -> Result<bool> {
         let mut has_acted = self.has_finding(Code::EtcdFull) && self.site.lock().etcd.delete_data();
+        has_acted |= self.has_finding(Code::NodesDeleted) && self.site.lock().reboot_unregistered();
         for word in self.findings() {
             has_acted |= self.site.lock().undo_edits(word);
         }
@@ -110,7 +131,7 @@ impl Run {
             let request = requests::of(&self.member, &self.cluster, Action::RenewAddress, 0).await?;
             let response = self.send(Action::RenewAddress, &request.unwrap_or_default()).await?;
             has_acted = response.starts_with('2')
-                || (response.contains("associate the old address")
+                || (response.ends_with(Declined::MasterUncertifiable.word())
                     && self.site.lock().restore_address().is_some());
         }
         if has_acted {
@@ -180,10 +201,6 @@ impl Run {
             {
                 Action::RestoreSnapshot
             }
-            _ if self.has_finding(Code::NodesDeleted) && masters == 1 && refusal.is_empty() => {
-                Action::ReplaceMaster
-            }
-            _ if self.has_finding(Code::NodesDeleted) => Action::RestoreSnapshot,
             _ if says("the CA has expired")
                 && kind != "cluster.rotate"
                 && refusals > 0
@@ -238,6 +255,7 @@ impl Run {
     /// Each `round` tries another snapshot.
     async fn request_for(&self, action: Action, round: usize) -> Result<Option<(Action, Request)>> {
         let request = match action {
+            Action::RestoreSnapshot if !self.shape.has_store() => Some(Request::default()),
             Action::RestoreSnapshot => requests::restore(&self.member, round, None).await?,
             _ => requests::of(&self.member, &self.cluster, action, 0).await?,
         };

@@ -35,7 +35,7 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
             "flavor_id": "small",
             "master_flavor_id": "small",
             "floating_ip_enabled": true,
-            "master_lb_enabled": shape != Shape::One,
+            "master_lb_enabled": !matches!(shape, Shape::One | Shape::OneWithoutStore),
             // The cluster has labels of its own, so it inherits none of these.
             "labels": {"kube_tag": version, "metrics_server_enabled": "false"},
         });
@@ -50,7 +50,7 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
         "labels": labels(),
     });
     match shape {
-        Shape::One | Shape::OneBalanced => {
+        Shape::One | Shape::OneBalanced | Shape::OneWithoutStore => {
             cluster["master_count"] = 1.into();
             cluster["docker_volume_size"] = 5.into();
         }
@@ -91,7 +91,7 @@ pub(crate) async fn create(member: &Member, shape: Shape) -> Result<()> {
             cluster["docker_volume_size"] = 5.into();
             cluster["labels"]["availability_zones"] = "a b c".into();
         }
-        Shape::ThreeHealing => {
+        Shape::ThreeHealing | Shape::ThreeWithoutStore => {
             for (name, value) in
                 [("auto_healing_enabled", "true"), ("auto_healing_after", "60"), ("boot_volume_size", "10")]
             {

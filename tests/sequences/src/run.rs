@@ -36,7 +36,17 @@ impl Failure {
     }
 }
 
+/// The members' last backup, with the state of the run at its time.
+#[derive(Default)]
+struct Backup {
+    file: Vec<u8>,
+    permissions: (bool, bool),
+    cas: String,
+    milestones: String,
+}
+
 pub(crate) struct Run {
+    pub shape: Shape,
     pub site: SharedSite,
     pub member: Member,
     /// The cluster, as the API has last shown it.
@@ -45,6 +55,9 @@ pub(crate) struct Run {
     pub is_disturbed: bool,
     /// Whether an operation has been left unfinished, so that nodes may differ from the settings.
     pub has_failed: bool,
+    /// Whether a restore has taken the members back to before a CA rotation. No remedy exists for that, so
+    /// the cluster must only stay unharmed and deletable.
+    pub has_lost_ca: bool,
     /// The start of an outage, while only repairs have been needed to end it.
     pub repairable_since: Option<Instant>,
     /// Whether the API worked at the last tick.
@@ -53,8 +66,7 @@ pub(crate) struct Run {
     installation: Installation,
     /// The site's `may_pause` and `may_discard` for the last accepted operation.
     permissions: (bool, bool),
-    /// The members' last backup, with the permissions and the site's milestones at its time.
-    backup: (Vec<u8>, (bool, bool), String),
+    backup: Backup,
     accepted: usize,
 }
 
@@ -69,8 +81,9 @@ pub(crate) fn execute(sequence: &Sequence, is_verbose: bool) -> Result<usize, Fa
         }
         let accepted = run.accepted;
         if run.end_adoption().await? {
-            run.recover().await?;
-            run.replace_inherited_nodes().await?;
+            if run.recover().await? {
+                run.replace_inherited_nodes().await?;
+            }
             run.delete().await?;
         }
         run.member.kill().await;
@@ -92,15 +105,17 @@ impl Run {
         if shape == Shape::Provider {
             site.lock().add_user_network();
         }
-        let (installation, member) = Installation::bootstrap(site.clone()).await?;
+        let (installation, member) = Installation::bootstrap(site.clone(), shape.has_store()).await?;
         requests::create(&member, shape).await?;
         let (permissions, backup) = Default::default();
         let mut run = Self {
+            shape,
             site,
             member,
             cluster: Value::Null,
             is_disturbed: false,
             has_failed: false,
+            has_lost_ca: false,
             repairable_since: None,
             api_has_worked: false,
             declared: Declared::default(),
@@ -144,7 +159,11 @@ impl Run {
             self.check_pause().await?;
             self.check_status(step.action).await?;
             self.check_diagnosis().await?;
-            self.has_failed &= step.action != Action::HourPasses || !self.is_well();
+            if self.has_failed && self.is_well() {
+                // The health may not show yet what the failure has left.
+                self.wait(2 * POLL).await?;
+                self.has_failed = !self.is_well();
+            }
         }
         self.site.lock().needed_workers = 0;
         self.declared.check(&self.cluster)?;
@@ -172,13 +191,17 @@ impl Run {
         match action {
             Action::BackUpMembers => self.back_up().await?,
             Action::RestoreMembers => {
+                let (cas, milestones) = self.site.lock().milestones();
+                let forgets_rotation = self.backup.cas != cas;
                 // The manual asks for a backup after each CA rotation and each step of an adoption, because
                 // nothing else holds their results. The same goes for a resource that has lost its mark.
-                if self.backup.2 != self.site.lock().milestones() {
+                if self.backup.milestones != milestones || (forgets_rotation && choice != 5) {
                     self.back_up().await?;
+                } else {
+                    self.has_lost_ca |= forgets_rotation;
                 }
-                self.installation.restart(&mut self.member, Some(&self.backup.0)).await?;
-                self.permit(self.backup.1);
+                self.installation.restart(&mut self.member, Some(&self.backup.file)).await?;
+                self.permit(self.backup.permissions);
                 self.is_disturbed = true;
                 self.has_failed = true;
             }
@@ -202,7 +225,7 @@ impl Run {
                     .skip_days(site.ca_days_left().unwrap_or_default().saturating_sub([20, 400][choice % 2]));
             }
             _ if action.is_of_adoption() => return Box::pin(self.adopt(action, choice)).await,
-            Action::DeleteObject => {
+            Action::DeleteObject | Action::EditObject => {
                 if !self.site.lock().has_shown_objects {
                     self.wait(3 * POLL).await?;
                 }
@@ -261,7 +284,9 @@ impl Run {
     }
 
     async fn back_up(&mut self) -> Result<()> {
-        self.backup = (self.member.back_up().await?, self.permissions, self.site.lock().milestones());
+        let file = self.member.back_up().await?;
+        let (cas, milestones) = self.site.lock().milestones();
+        self.backup = Backup { file, permissions: self.permissions, cas, milestones };
         Ok(())
     }
 
@@ -307,15 +332,15 @@ impl Run {
             self.member.send(&line, &body, false).await?;
         }
         let json = response.json();
-        Ok(format!(
-            "{} {}",
-            response.status,
-            if action == Action::Resync {
-                json.to_string()
-            } else {
-                text(&json["errors"][0]["detail"]).to_owned()
-            }
-        ))
+        if action == Action::Resync {
+            self.site.lock().keep_named_addresses(&json["differences"]);
+        }
+        let detail = if action == Action::Resync {
+            json.to_string()
+        } else {
+            text(&json["errors"][0]["detail"]).to_owned()
+        };
+        Ok(format!("{} {detail} {}", response.status, response.code).trim_end().to_owned())
     }
 
     async fn tick(&mut self, jump: Duration) -> Result<()> {

@@ -29,6 +29,9 @@ pub(crate) enum Shape {
     FiveHealing,
     /// One master with a volume, and a list of zones.
     OneZoned,
+    /// `One` and `ThreeHealing` in an installation without a store for snapshots, as a new one is.
+    OneWithoutStore,
+    ThreeWithoutStore,
     /// Three masters of Cluster API, which the members hold.
     Adopted,
     /// The same with one master.
@@ -38,6 +41,10 @@ pub(crate) enum Shape {
 impl Shape {
     pub(crate) fn is_adopted(self) -> bool {
         matches!(self, Self::Adopted | Self::AdoptedOne)
+    }
+
+    pub(crate) fn has_store(self) -> bool {
+        !matches!(self, Self::OneWithoutStore | Self::ThreeWithoutStore)
     }
 }
 
@@ -84,6 +91,7 @@ pub(crate) enum Action {
     DeleteSnapshot,
     FleetUpgrade,
     BackUpMembers,
+    /// With choice 5, the backup may be older than a CA rotation.
     RestoreMembers,
     RecoverMember,
     RestartMember,
@@ -142,8 +150,9 @@ pub(crate) enum Action {
     AddPoolMember,
     /// etcd's history reaches its quota or comes near it, or its data does.
     EtcdFills,
-    /// One of those in `site/objects.rs`.
+    // One of those in `site/objects.rs`.
     DeleteObject,
+    EditObject,
     // The lists in `site/tenant.rs`.
     EditServer,
     EditPort,
@@ -202,8 +211,13 @@ pub(crate) struct Sequence {
 }
 
 impl Sequence {
-    /// Two pairs of adjacent steps follow from the seed's number, so consecutive seeds cover all ordered
-    /// pairs. The rest is random.
+    /// Returns the number of consecutive seeds that contain every ordered pair of actions.
+    pub(crate) fn seeds_for_all_pairs() -> usize {
+        let actions = Action::ordinary().len();
+        (actions * actions.div_ceil(2)).div_ceil(2)
+    }
+
+    /// Two [`triple`]s of adjacent steps follow from the seed's number. The rest is random.
     ///
     /// Independent steps rarely leave an operation half done, so two in three sequences open with that, and a
     /// further request.
@@ -233,14 +247,11 @@ impl Sequence {
         };
         let (start, rest) = actions.split_at_mut(opening.len());
         start.copy_from_slice(opening);
-        for (half, pair) in
-            rest.chunks_mut(rest.len().div_ceil(2).max(1)).filter(|half| half.len() > 1).zip(2 * seed..)
+        for (half, number) in
+            rest.chunks_mut(rest.len().div_ceil(2).max(1)).filter(|half| half.len() > 2).zip(2 * seed..)
         {
-            // The factor is a prime, and spreads the pairs of a short run over all actions.
-            let at = below(half.len() - 1);
-            let pair = pair.wrapping_mul(1009);
-            half[at] = all[pair / all.len() % all.len()];
-            half[at + 1] = all[pair % all.len()];
+            let at = below(half.len() - 2);
+            half[at..at + 3].copy_from_slice(&triple(&all, number));
         }
         let step = |(at, action): (usize, &Action)| {
             let next_needs_operation =
@@ -325,6 +336,17 @@ impl Sequence {
         }
         self
     }
+}
+
+/// Returns three actions. In `all`, the second is an even distance after the first, and the third the next
+/// odd distance after the second. Consecutive numbers thus give every ordered pair.
+fn triple(all: &[Action], number: usize) -> [Action; 3] {
+    let count = all.len();
+    // The factor is a prime, and spreads the triples of a short run over all actions.
+    let number = number.wrapping_mul(1009);
+    let middle = number % count;
+    let distance = 2 * (number / count % count.div_ceil(2));
+    [middle + count - distance, middle, middle + distance + 1].map(|position| all[position % count])
 }
 
 fn name(value: &impl ValueEnum) -> String {

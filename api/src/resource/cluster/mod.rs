@@ -19,6 +19,7 @@ pub(crate) mod import;
 pub(crate) mod nominal;
 pub(crate) mod obstacles;
 pub(crate) mod operations;
+mod owner_request;
 pub(crate) mod plan;
 pub(crate) mod planned;
 pub(crate) mod privileged;

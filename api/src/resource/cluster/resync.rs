@@ -2,11 +2,10 @@
 //! of Magnum's API.
 
 use model::{
-    Class, Command, Page, Scope, View,
-    cluster::{self, Cluster, resync::Findings},
+    Command, Page, Scope, View,
+    cluster::{Cluster, resync::Findings},
     command::ClusterResync,
     id::TemplateId,
-    ownership,
     peer::{ObserveClusterRequest, method},
     template::{self, Template},
 };
@@ -14,14 +13,10 @@ use prost::Message as _;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::driver;
+use super::owner_request;
 use crate::{
     error::Error,
-    rest::{
-        call::{Call, ident, require_one},
-        dry_run,
-        reply::Reply,
-    },
+    rest::{call::Call, dry_run, reply::Reply},
 };
 
 /// The result of a resync, or its plan.
@@ -34,29 +29,14 @@ pub(crate) struct Resynced {
 
 /// Stores the findings of the cluster's owner.
 pub(crate) async fn resync(call: &Call<'_>) -> Result<Reply<Resynced>, Error> {
-    call.allow_any("cluster:update")?;
-    let scope = call.admin_scope("cluster:update_all_projects")?;
-    if !call.body.is_empty() {
-        call.fields()?.finish()?;
-    }
+    let scope = owner_request::admit(call)?;
     let reading = call.read_newest().await?;
-    let name = call.param(0);
     if let Some(applied) = call.prior_outcome(&reading)? {
         return Ok(Reply::json(&Resynced { dry_run: false, differences: None })?.replayed(applied.replayed));
     }
-    let cluster = require_one(cluster::query::find(&*reading.view, ident(name), scope)?, "cluster", name)?;
-    call.allow_cluster("cluster:update", &cluster)?;
-    driver::require_maintenance(call, &cluster.driver, "resync a cluster")?;
-    if cluster.operation.is_some() {
-        return Err(Error::class(
-            Class::Conflict,
-            "the cluster has an operation in progress; wait for it, or cancel it",
-        )
-        .coded("cluster-not-idle"));
-    }
+    let cluster = owner_request::idle_cluster(call, &*reading.view, scope, "resync a cluster")?;
     let expected_revision = call.bound_revision(cluster.revision)?;
-    let owner = ownership::query::of(&*reading.view, cluster.id)?.and_then(|row| row.owner());
-    let owner = owner.ok_or_else(|| Error::busy("the cluster has no owner yet"))?;
+    let owner = owner_request::owner(&*reading.view, &cluster)?;
     drop(reading);
     let request = ObserveClusterRequest { cluster: cluster.id }.encode_to_vec();
     let survey = call.app.handle.call(owner, method::SURVEY, request.into(), call.deadline).await?;

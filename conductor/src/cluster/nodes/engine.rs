@@ -159,6 +159,10 @@ impl NodeChange<'_> {
                     Err(refusal @ Error::Refused(_)) => return Err(refusal),
                     Err(unknown) => Err(unknown),
                 };
+            if drained.is_err() && self.keep_etcd_full(nodes).await {
+                tracing::warn!(cluster = %self.desired.id, "leaving out the drain of a master that keeps etcd full");
+                return Ok(());
+            }
             let drained = drained.unwrap_or_else(|error| Drain::Waiting(unavailable(&error)));
             let has_volumes = matches!(drained, Drain::Detaching(_));
             let (reason, patience) = match drained {
@@ -191,6 +195,12 @@ impl NodeChange<'_> {
             self.pacer.report(&reason).await;
             self.pacer.pause(pause).await?;
         }
+    }
+
+    /// Whether etcd will take no write, and so no cordon, until these nodes have gone.
+    async fn keep_etcd_full(&self, nodes: &[ObservedNode]) -> bool {
+        let Ok(Some(condition)) = self.provisioner.condition(None, self.desired).await else { return false };
+        nodes.iter().all(|node| condition.etcd_blockers.contains(&node.name))
     }
 
     /// Ends a batch that the provisioner has finished: deletes the old nodes from the engine, and waits until

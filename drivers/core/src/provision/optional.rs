@@ -138,6 +138,8 @@ pub struct Condition {
     pub is_due: bool,
     /// Whether the records may be older than the backend, so that they are no evidence for healing.
     pub is_frozen: bool,
+    /// The masters that keep etcd full. They cannot be drained, because a drain needs writes.
+    pub etcd_blockers: Vec<String>,
 }
 
 impl Condition {

@@ -120,7 +120,8 @@ impl System {
         };
         let mut failures = Vec::new();
         if observed.nodes.is_empty() {
-            let reason = "all Nodes have been deleted; replace the master, or restore a snapshot";
+            let reason =
+                "all Nodes have been deleted; reboot the servers, so that their kubelets register again";
             failures.push(("nodes", reason.to_owned()));
         }
         if !self.has_dns {

@@ -77,7 +77,12 @@ pub struct Adoption {
     pub gone: BTreeSet<NodeId>,
     /// The resources that no node uses, and that the new ledger condemns.
     pub unused: Vec<String>,
+    /// The further condemned ones, by their serials: floating IPs that are at none of the cluster's ports.
+    pub loose_addresses: BTreeMap<u64, String>,
 }
+
+/// The group of the resources whose node cannot be told.
+const NO_NODE: &str = "no node";
 
 /// An entry and its resource, if that exists.
 struct Item<'a> {
@@ -124,17 +129,17 @@ impl Survey {
                 }
             }
             Kind::FloatingIp => {
-                let target =
-                    find_role(known, &[Kind::Port, Kind::Balancer], |other| other.port == resource.port)?;
-                match target.node() {
-                    Some(node) => Role::Address(node.clone()),
-                    None => Role::BalancerAddress,
+                let is_its_port = |other: &Resource| other.port.is_some() && other.port == resource.port;
+                match find_role(known, &[Kind::Port, Kind::Balancer], is_its_port).map(Role::node) {
+                    Some(Some(node)) => Role::Address(node.clone()),
+                    Some(None) => Role::BalancerAddress,
+                    None => Role::Address(NodeId { group: NO_NODE.to_owned(), index: 0 }),
                 }
             }
             Kind::ServerGroup => {
                 let member =
                     find_role(known, &[Kind::Server], |server| resource.servers.contains(&server.id));
-                let group = member.and_then(Role::group).unwrap_or("no node");
+                let group = member.and_then(Role::group).unwrap_or(NO_NODE);
                 Role::ServerGroup(group.to_owned())
             }
         };
@@ -227,6 +232,7 @@ impl Survey {
 
         let mut entries = Vec::new();
         let mut unused = Vec::new();
+        let mut loose_addresses = BTreeMap::new();
         for item in &items {
             let mut entry = item.entry.clone();
             let is_chosen = chosen.get(&entry.role).is_some_and(|other| other.entry.serial == entry.serial);
@@ -235,7 +241,12 @@ impl Survey {
                 if !entry.is_leaving()
                     && let Some(resource) = item.resource
                 {
-                    unused.push(format!("{} {}", entry.role.kind().word(), resource.id));
+                    let name = format!("{} {}", entry.role.kind().word(), resource.id);
+                    if entry.role.node().is_some_and(|node| node.group == NO_NODE) {
+                        loose_addresses.insert(entry.serial, name);
+                    } else {
+                        unused.push(name);
+                    }
                 }
                 entry.state = if entry.id.is_some() { State::Condemned } else { State::Abandoned };
             } else if matches!(entry.state, State::Created | State::Condemned) {
@@ -253,7 +264,8 @@ impl Survey {
         let in_marks = self.strays.found.iter().map(|stray| stray.serial.min(u32::MAX.into()));
         let next_serial =
             in_entries.chain(in_marks).map(|serial| serial + 1).fold(ledger.next_serial(), u64::max);
-        Ok(Adoption { ledger: Ledger::restore(entries, BTreeMap::new(), next_serial), servers, gone, unused })
+        let ledger = Ledger::restore(entries, BTreeMap::new(), next_serial);
+        Ok(Adoption { ledger, servers, gone, unused, loose_addresses })
     }
 }
 

@@ -94,6 +94,12 @@ pub(crate) struct Head {
     /// Whether etcd is full, and upkeep has no space left to free.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub etcd_lacks_room: bool,
+    /// Whether upkeep has cleared etcd's alarm, and has not seen etcd without one since.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_cleared_alarm: bool,
+    /// The masters that upkeep cannot reach, while one of their members raises that alarm again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub etcd_blockers: Vec<String>,
     /// The objects in Kubernetes that upkeep has seen, and so restores.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub known_objects: BTreeSet<String>,

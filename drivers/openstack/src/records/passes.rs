@@ -50,8 +50,10 @@ impl State {
         keep_known(&mut head.balancer, &report.balancer);
         for (id, slot) in &mut self.slots {
             let Some(node) = report.nodes.get(id) else { continue };
-            // The guest keeps its address, even if a user gives the port another.
-            let booted_address = if slot.has_booted() { slot.addresses.fixed.clone() } else { None };
+            // The guest keeps its address, even if a user gives the port another. A master that has failed or
+            // been expelled may still be a member of etcd under that address.
+            let has_used_address = slot.has_booted() || slot.has_failed_guest() || slot.is_expelled;
+            let booted_address = if has_used_address { slot.addresses.fixed.clone() } else { None };
             keep_known(&mut slot.addresses, &node.addresses);
             slot.addresses.fixed = booted_address.or(slot.addresses.fixed.take());
             slot.stage = node.stage;

@@ -221,6 +221,11 @@ impl Slot {
         matches!(self.boot, Boot::Failed(_))
     }
 
+    /// Whether it has failed on a server that may still run.
+    pub(crate) fn has_failed_guest(&self) -> bool {
+        self.has_failed() && self.server.is_some()
+    }
+
     /// The floating IP, or else the fixed one.
     pub(crate) fn address(&self) -> Option<String> {
         self.addresses.floating.clone().or_else(|| self.addresses.fixed.clone())

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 
 use drivers_core::Error;
 use infrastructure::{Change, Inspection, Role, State as EntryState};
-use model::cluster::finding::Code;
+use model::cluster::{declined::Declined, finding::Code};
 use openstack_client::Collection;
 
 use crate::{
@@ -32,39 +32,48 @@ fn unreachable_master(state: &State) -> Option<&Slot> {
     state.booted_masters().find(|slot| slot.claim.is_none())
 }
 
+async fn address_at(owned: &OwnedCluster<'_>, port: &str) -> Result<Option<String>, Error> {
+    let listed = Collection::FLOATING_IPS.with(&owned.session, "port_id", port).await;
+    let listed = listed.map_err(failed("the floating IPs"))?;
+    Ok(listed.first().map(|found| found["floating_ip_address"].as_str().unwrap_or_default().to_owned()))
+}
+
 /// Records the request for a new address.
 pub(crate) async fn renew(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
     owned.require_control().await?;
     audit::require_current(owned).await?;
     let role = owned.state.api_address_role().filter(|_| owned.state.head.initialized);
-    let role =
-        role.ok_or_else(|| Error::Refused("the cluster's API has never had a floating IP".to_owned()))?;
+    let Some(role) = role else {
+        return Err(Error::Refused(
+            Declined::AddressNotLost.text("the cluster's API has never had a floating IP"),
+        ));
+    };
+    let not_lost = || Error::Refused(Declined::AddressNotLost.text("the API has not lost its floating IP"));
     if owned.state.head.renewal.is_some() && !is_allocated(&owned.state) {
         return Ok(());
     }
     if let Some(master) = unreachable_master(&owned.state) {
-        return Err(Error::Refused(format!(
+        return Err(Error::Refused(Declined::MasterUncertifiable.text(&format!(
             "{} cannot get a certificate for a new address, because it was adopted or found by a resync; \
              associate the old address again, which an operator can allocate if it was deleted",
             master.name()
-        )));
+        ))));
     }
     let inspection = super::inspect(owned, false).await?;
     let Some(port) = inspection.api_port_without_address else {
         return match owned.state.head.renewal {
             Some(_) => Ok(()),
             None if inspection.is_partial => Err(Error::Broken("the cloud could not be read".to_owned())),
-            None => Err(Error::Refused("the API has not lost its floating IP".to_owned())),
+            None => Err(not_lost()),
         };
     };
-    let listed = Collection::FLOATING_IPS.with(&owned.session, "port_id", &port).await;
-    if let Some(found) = listed.map_err(failed("the floating IPs"))?.first() {
-        let address = found["floating_ip_address"].as_str().unwrap_or_default();
-        return Err(Error::Refused(if recorded(&owned.state) == Some(address) {
-            "the API has not lost its floating IP".to_owned()
-        } else {
-            format!("the API's port {port} has the floating IP {address:.50}; disassociate that first")
-        }));
+    if let Some(address) = address_at(owned, &port).await? {
+        if recorded(&owned.state) == Some(&address) {
+            return Err(not_lost());
+        }
+        let sentence =
+            format!("the API's port {port} has the floating IP {address:.50}; disassociate that first");
+        return Err(Error::Refused(Declined::PortOccupied.text(&sentence)));
     }
     give_up(&mut owned.state, role, owned.now_ms)?;
     owned.save().await
@@ -154,31 +163,30 @@ pub(super) async fn check(owned: &mut OwnedCluster<'_>, inspection: &Inspection)
         }
         return Ok(());
     };
+    let at_port = address_at(owned, port).await?;
     // An operator may have allocated the address again, which gives it an ID that the ledger lacks.
-    let listed = Collection::FLOATING_IPS.with(&owned.session, "floating_ip_address", address).await;
-    let others = Collection::FLOATING_IPS.with(&owned.session, "port_id", port).await;
-    let others = others.map_err(failed("the floating IPs"))?;
-    let other = others
-        .iter()
-        .filter_map(|found| found["floating_ip_address"].as_str())
-        .find(|other| *other != address);
-    let first = other
+    if at_port.as_deref() == Some(address) {
+        owned.state.head.note(ADDRESS, None);
+        return Ok(());
+    }
+    let first = at_port
         .map(|other| format!("disassociate {other:.50} from the API's port, and then "))
         .unwrap_or_default();
     let renewal = match unreachable_master(&owned.state) {
         Some(_) => String::new(),
         None => format!("run `jeroboam cluster renew-address {}`, or ", owned.uuid),
     };
-    let finding = match listed.map_err(failed("the API's floating IP"))?.first() {
-        Some(found) if found["port_id"] == port => None,
-        Some(_) => Some(Code::AddressMoved.text(&format!(
-            "the floating IP {address} does not lead to the API; {first}{renewal}associate it with the port {port}"
-        ))),
-        None => Some(Code::AddressReleased.text(&format!(
+    let listed = Collection::FLOATING_IPS.with(&owned.session, "floating_ip_address", address).await;
+    let finding = if listed.map_err(failed("the API's floating IP"))?.is_empty() {
+        Code::AddressReleased.text(&format!(
             "the floating IP {address} was deleted; {first}{renewal}have an operator allocate it again for the \
              port {port}"
-        ))),
+        ))
+    } else {
+        Code::AddressMoved.text(&format!(
+            "the floating IP {address} does not lead to the API; {first}{renewal}associate it with the port {port}"
+        ))
     };
-    owned.state.head.note(ADDRESS, finding);
+    owned.state.head.note(ADDRESS, Some(finding));
     Ok(())
 }

@@ -54,5 +54,6 @@ pub(crate) async fn read(epoch: Option<u64>, desired: &DesiredCluster) -> Result
         revision: row.revision,
         is_due,
         is_frozen,
+        etcd_blockers: head.etcd_blockers,
     }))
 }

@@ -11,7 +11,11 @@ use drivers_engines::kubernetes::etcd::{Alarm, AlarmKind, Status};
 use futures::future::join_all;
 use model::cluster::finding::Code;
 
-use crate::{kubernetes::api::Api, owner::OwnedCluster, records::slot::Slot};
+use crate::{
+    kubernetes::api::Api,
+    owner::OwnedCluster,
+    records::{head::Head, slot::Slot},
+};
 
 /// From this size on, in percent of the quota, a member is defragmented and the health warns.
 const HIGH: u64 = 70;
@@ -85,18 +89,23 @@ fn next_step(members: &[Member], is_full: bool, is_silent_one: bool) -> Option<S
 
 /// Reads the members' sizes, takes the next step, and updates the findings. Returns whether a repair is under way.
 pub(super) async fn keep_room(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result<bool, Error> {
-    let masters = Vec::from_iter(
-        owned.state.masters().map(Slot::serving).filter(|slot| slot.has_booted()).map(Slot::name),
-    );
+    // A master whose boot has failed may have joined etcd before that.
+    let may_be_member = |slot: &&Slot| slot.has_booted() || (slot.has_failed_guest() && !slot.is_expelled);
+    let masters =
+        Vec::from_iter(owned.state.masters().map(Slot::serving).filter(may_be_member).map(Slot::name));
     let responses = join_all(masters.iter().map(|master| api.etcd_status(master))).await;
     let mut members = Vec::new();
+    let mut silent = Vec::new();
     let mut failure = None;
     for (master, response) in masters.iter().zip(responses) {
         let began_ms = owned.state.head.defragmented_ms.get(master);
         let idle_ms = began_ms.map_or(u64::MAX, |began_ms| owned.now_ms.saturating_sub(*began_ms));
         match response {
             Ok(status) => members.push(Member { master: master.clone(), status, idle_ms }),
-            Err(error) => failure = Some(error),
+            Err(error) => {
+                silent.push(master.clone());
+                failure = Some(error);
+            }
         }
     }
     let Some(first) = members.first() else { return failure.map_or(Ok(false), Err) };
@@ -108,6 +117,7 @@ pub(super) async fn keep_room(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Re
     let awaits_turn =
         is_full && members.iter().any(|member| member.size() >= HAS_ROOM && member.in_use() < HAS_ROOM);
     report(owned, &members, &alarms, step.is_some() || awaits_turn);
+    note_blockers(&mut owned.state.head, silent, is_full, step == Some(Step::ClearAlarms));
     if is_full {
         api.compact_etcd(&first.master, first.status.revision).await?;
     }
@@ -125,11 +135,27 @@ pub(super) async fn keep_room(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Re
                 api.clear_etcd_alarm(&first.master, alarm).await?;
             }
             tracing::warn!(cluster = %owned.uuid, "cleared etcd's alarm, because it has room again");
-            owned.state.head.set(Code::EtcdFull, None);
+            owned.state.head.has_cleared_alarm = true;
+            if owned.state.head.etcd_blockers.is_empty() {
+                owned.state.head.set(Code::EtcdFull, None);
+            }
         }
         None => return Ok(awaits_turn),
     }
     Ok(true)
+}
+
+/// An alarm that returns although all responding members have room comes from a silent one. The owner reaches
+/// a member only through its kubelet, so it cannot defragment that one.
+fn note_blockers(head: &mut Head, silent: Vec<String>, is_full: bool, others_have_room: bool) {
+    head.has_cleared_alarm &= is_full;
+    head.etcd_blockers = if head.has_cleared_alarm && others_have_room { silent } else { Vec::new() };
+    if !head.etcd_blockers.is_empty() {
+        let names = head.etcd_blockers.join(" or ");
+        let cause =
+            format!("etcd refuses writes, because its member on {names} is full and cannot be reached");
+        head.set(Code::EtcdMemberFull, Some(cause));
+    }
 }
 
 fn report(owned: &mut OwnedCluster<'_>, members: &[Member], alarms: &[Alarm], is_repairing: bool) {

@@ -7,7 +7,7 @@ use infrastructure::{Inspection, Kind, Listener, Role};
 use model::cluster::{finding::Code, skew::KubeVersion, support};
 use openstack_client::Collection;
 
-use super::{address, etcd_health, etcd_space, objects};
+use super::{address, etcd_health, etcd_space, objects, objects::Occasion};
 use crate::{
     base::text::summary,
     kubernetes::api::Api,
@@ -68,7 +68,7 @@ pub(super) async fn check(
         Err(error) => Err(error),
     };
     if let Some(api) = api {
-        let restoring = Box::pin(objects::restore(owned, api)).await;
+        let restoring = Box::pin(objects::restore(owned, api, Occasion::Routine)).await;
         is_repairing |= matches!(restoring, Ok(true));
         updated = updated.and(restoring.map(drop));
         updated = updated.and(check_network_policies(owned, api).await);
@@ -113,7 +113,7 @@ pub(super) async fn check_in_operation(
     }
     // An errand would hold up the nodes' part in a rotation.
     if is_ready && owned.state.followers.values().all(|follower| follower.is_only_for_errand) {
-        Box::pin(objects::restore(owned, &api)).await?;
+        Box::pin(objects::restore(owned, &api, Occasion::Operation)).await?;
     }
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Creates the objects of kubeadm and of the boot scripts again that a user has deleted.
 //!
 //! A master does that in an [errand](crate::rotation::errand), because only its kubeadm knows their contents.
-//! An object counts as deleted only if an earlier round has seen it. A part that has been removed as a whole,
+//! An object counts as deleted only if an earlier round has seen it, and every edit stays unless it has removed
+//! the settings that new nodes fetch. A part that has been removed as a whole,
 //! such as kube-proxy, is left so.
 
 use std::collections::BTreeSet;
@@ -9,6 +10,7 @@ use std::collections::BTreeSet;
 use drivers_core::Error;
 use futures::future::join_all;
 use model::cluster::finding::Code;
+use serde_json::Value;
 
 use crate::{
     base::text::summary, kubernetes::api::Api, owner::OwnedCluster, records::errand::Errand, rotation::errand,
@@ -24,6 +26,8 @@ const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1/";
 const DNS: &str = "deployments/coredns";
 const DNS_SERVICE: &str = "services/kube-dns";
 const PROXY: &str = "daemonsets/kube-proxy";
+const KUBELET_CONFIG: &str = "configmaps/kubelet-config";
+const KUBEADM_CONFIG: &str = "configmaps/kubeadm-config";
 
 struct Object {
     prefix: &'static str,
@@ -54,8 +58,8 @@ const OBJECTS: [Object; 15] = [
     object(CORE, "configmaps/kube-proxy", "restore_proxy", &[PROXY]),
     object(CORE, "serviceaccounts/kube-proxy", "restore_proxy", &[PROXY]),
     object(RBAC, "clusterrolebindings/kubeadm:node-proxier", "restore_proxy", &[PROXY]),
-    object(CORE, "configmaps/kubelet-config", "restore_kubelet_config", &[]),
-    object(CORE, "configmaps/kubeadm-config", "restore_kubeadm_config", &[]),
+    object(CORE, KUBELET_CONFIG, "restore_kubelet_config", &[]),
+    object(CORE, KUBEADM_CONFIG, "restore_kubeadm_config", &[]),
     object(
         RBAC,
         "clusterrolebindings/kubeadm:node-autoapprove-certificate-rotation",
@@ -65,6 +69,13 @@ const OBJECTS: [Object; 15] = [
     object(RBAC, "clusterroles/jeroboam:list-nodes", "restore_node_listing", &[]),
     object(RBAC, "clusterrolebindings/jeroboam:list-nodes", "restore_node_listing", &[]),
 ];
+
+/// Whether a user has removed all data from a ConfigMap without which no node can join. Its repair then
+/// overwrites nothing.
+fn is_emptied(object: &Object, found: &Value) -> bool {
+    let has_data = found["data"].as_object().is_some_and(|data| !data.is_empty());
+    [KUBELET_CONFIG, KUBEADM_CONFIG].contains(&object.name) && !has_data
+}
 
 fn deleted(present: &BTreeSet<&str>, known: &BTreeSet<String>, has_dns: bool) -> Vec<&'static Object> {
     let is_needed = |object: &Object| match object.name {
@@ -76,8 +87,20 @@ fn deleted(present: &BTreeSet<&str>, known: &BTreeSet<String>, has_dns: bool) ->
     OBJECTS.iter().filter(|object| is_deleted(object) && is_needed(object)).collect()
 }
 
+/// The reason for a check.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Occasion {
+    Routine,
+    /// An operation's new nodes may be waiting, so an errand may follow as soon as the last has ended.
+    Operation,
+}
+
 /// Returns whether an errand is under way.
-pub(super) async fn restore(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result<bool, Error> {
+pub(super) async fn restore(
+    owned: &mut OwnedCluster<'_>,
+    api: &Api<'_>,
+    occasion: Occasion,
+) -> Result<bool, Error> {
     // There is one errand at a time.
     if owned.state.head.renewal.is_some() {
         return Ok(false);
@@ -85,7 +108,7 @@ pub(super) async fn restore(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Resu
     let exists = async |object: &Object| api.get(&format!("{}{}", object.prefix, object.name)).await;
     let mut present = BTreeSet::new();
     for (object, found) in OBJECTS.iter().zip(join_all(OBJECTS.iter().map(exists)).await) {
-        if found?.is_some() {
+        if found?.is_some_and(|found| !is_emptied(object, &found)) {
             present.insert(object.name);
         }
     }
@@ -107,7 +130,10 @@ pub(super) async fn restore(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Resu
         owned.state.end_errand();
         return Ok(false);
     }
-    let may_begin = head.restored_objects_ms.is_none_or(|last_ms| owned.now_ms >= last_ms + REPEAT_MS);
+    let has_paused = head.restored_objects_ms.is_none_or(|last_ms| owned.now_ms >= last_ms + REPEAT_MS);
+    let may_begin = has_paused
+        || (occasion == Occasion::Operation
+            && errand::follow(owned.settings, api, &owned.state).await.is_none());
     if may_begin && let Some(master) = ready_master(owned, api).await? {
         let steps = BTreeSet::from_iter(deleted.iter().map(|object| object.step.to_owned()));
         let errand =

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::{
-    Adoption, FoundServer, Ledger, Role, Stage,
+    Adoption, Change, FoundServer, Ledger, Role, Stage,
     spec::{ExtraPort, Flavor, NodeId, Volume},
 };
 use model::{
-    cluster::resync::Findings,
+    cluster::{declined::Declined, resync::Findings},
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup, ROLE_WORKER},
 };
 use openstack_client::{glance, nova};
@@ -44,9 +44,8 @@ struct Resync<'a> {
 
 pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Error> {
     if !owned.state.head.initialized || owned.state.config.is_none() {
-        return Err(Error::Refused(
-            "the records show no master that has booted, so this cluster can only be deleted".to_owned(),
-        ));
+        let sentence = "the records show no master that has booted, so this cluster can only be deleted";
+        return Err(Error::Refused(Declined::NeverBooted.text(sentence)));
     }
     let survey = audit::survey(&mut owned).await?;
     let known = match owned.api().await {
@@ -55,10 +54,16 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
     };
     let has_joined =
         |server: &str| known.iter().flatten().any(|node| node.is_ready && node.provider.ends_with(server));
-    let Adoption { ledger, servers, gone, unused } =
-        survey.adopt(&owned.state.ledger, has_joined, owned.now_ms).map_err(Error::Refused)?;
-    let notes = describe_new_shared(&owned.state.ledger, &ledger);
+    let Adoption { ledger, servers, gone, unused, loose_addresses } = survey
+        .adopt(&owned.state.ledger, has_joined, owned.now_ms)
+        .map_err(|sentence| unexplained(&sentence))?;
+    let mut notes = describe_new_shared(&owned.state.ledger, &ledger);
     owned.state.ledger = ledger;
+    // One of them may be the address in the users' kubeconfigs, so none is deleted.
+    for (serial, name) in loose_addresses {
+        owned.state.change(owned.now_ms, &[Change::Forget(serial)])?;
+        notes.push(format!("the {name} is at none of the cluster's ports, and stays yours"));
+    }
     let mut resync = Resync {
         desired: owned.desired.clone(),
         owned,
@@ -77,6 +82,10 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         resync.notes.push(format!("no node uses the {resource}, which will be deleted"));
     }
     resync.finish().await
+}
+
+fn unexplained(sentence: &str) -> Error {
+    Error::Refused(Declined::ResourceUnexplained.text(sentence))
 }
 
 /// Describes the resources of the cluster as a whole that only the `found` ledger has.
@@ -117,7 +126,7 @@ impl Resync<'_> {
         }
         let serial = id.group.strip_prefix("minion-").and_then(|serial| serial.parse::<u64>().ok());
         let Some(serial) = serial else {
-            return Err(Error::Refused(format!(
+            return Err(unexplained(&format!(
                 "the server of {id} belongs to no node group; restore its name"
             )));
         };

@@ -10,8 +10,8 @@ use drivers_core::{
 };
 use model::{
     cluster::Health,
-    container::{ContainerSpec, ContainerStatus},
-    id::{ContainerId, OperationId},
+    container::ContainerStatus,
+    id::OperationId,
     workload::{WorkloadKind, WorkloadStatus},
 };
 use serde_json::{Value, json};
@@ -22,6 +22,7 @@ use testkit::{
 use uuid::Uuid;
 
 use super::server::{applied, done, withdrawn};
+use crate::swarm_mock::container;
 
 struct Harness {
     backend: Backend,
@@ -115,12 +116,6 @@ async fn features_marathon_lacks_are_refused() {
     ];
     assert!(answers.into_iter().all(|answer| answer.unwrap_err().class() == Class::Refused));
     assert!(engine.watch().is_none());
-}
-
-fn container() -> DesiredContainer {
-    let spec =
-        ContainerSpec { name: "c".to_owned(), image: "busybox".to_owned(), ..ContainerSpec::default() };
-    DesiredContainer { id: ContainerId::new(Uuid::from_u128(8)), spec, ..DesiredContainer::default() }
 }
 
 #[tokio::test]

@@ -44,6 +44,10 @@ impl Etcd {
         self.space.has_alarm
     }
 
+    pub(super) fn has_member(&self, address: &str) -> bool {
+        self.members.contains_key(address)
+    }
+
     /// The user deletes objects. Returns whether there were any to spare.
     pub(crate) fn delete_data(&mut self) -> bool {
         let data = std::mem::take(&mut self.space.data);

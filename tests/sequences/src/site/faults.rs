@@ -94,6 +94,7 @@ impl Site {
             }
             Action::EtcdFills => self.fill_etcd(choice)?,
             Action::DeleteObject => self.delete_object(choice)?,
+            Action::EditObject => self.edit_object(choice)?,
             _ if action >= Action::EditServer => self.edit(action, choice)?,
             _ => {}
         }

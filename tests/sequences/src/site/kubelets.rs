@@ -57,6 +57,17 @@ impl Site {
         }
     }
 
+    /// The user reboots the servers whose Nodes were deleted. Returns whether there were any.
+    pub(crate) fn reboot_unregistered(&mut self) -> bool {
+        let mut rebooted = Vec::new();
+        for guest in self.guests.values_mut().filter(|guest| guest.has_lost_node && guest.is_running) {
+            guest.has_lost_node = false;
+            rebooted.push(guest.clone());
+        }
+        rebooted.iter().for_each(|guest| self.register(guest));
+        !rebooted.is_empty()
+    }
+
     fn report_static_pods(&mut self, node: &str, server: &str) {
         let guest = self.guests.get(server).filter(|guest| self.runs_kubelet(guest));
         let pods = [

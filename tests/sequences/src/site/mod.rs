@@ -248,11 +248,11 @@ impl Site {
         self.nodes().filter(|guest| guest.is_master)
     }
 
-    /// The last bundle of CAs that a rotation has given a node, the progress of an adoption, and the
-    /// resources without a mark.
-    pub(crate) fn milestones(&self) -> String {
+    /// Returns the last bundle of CAs that a rotation has given a node, and then the progress of an adoption
+    /// with the resources that lack their mark.
+    pub(crate) fn milestones(&self) -> (String, String) {
         let moves = self.adoption.as_ref().map(|adoption| adoption.moves);
-        format!("{} {moves:?} {:?}", self.last_cas, self.unmarked_resources())
+        (self.last_cas.clone(), format!("{moves:?} {:?}", self.unmarked_resources()))
     }
 
     pub(crate) fn nodes_work(&self) -> bool {

@@ -1,6 +1,6 @@
 //! The objects that kubeadm and the boot scripts install, and the errands in which masters repeat that.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Site;
 
@@ -25,6 +25,9 @@ const OBJECTS: [(&str, &str, &str); 13] = [
     (RBAC, "clusterrolebindings/jeroboam:list-nodes", "restore_node_listing"),
 ];
 
+/// A user's edit that breaks nothing, such as another Corefile or more replicas.
+const EDIT: &str = "edited-by-user";
+
 fn paths(is_selected: impl Fn(&str) -> bool) -> Vec<String> {
     let selected = OBJECTS.iter().filter(|(.., step)| is_selected(step));
     selected.map(|(prefix, name, _)| format!("{prefix}{name}")).collect()
@@ -34,27 +37,62 @@ impl Site {
     /// Creates the missing objects of the selected steps.
     pub(super) fn install_objects(&mut self, is_selected: impl Fn(&str) -> bool) {
         for path in paths(is_selected) {
-            if self.kubernetes.get(&path).is_null() {
+            if self.is_missing(&path) {
                 // The Deployment has no pods to wait for.
-                let object = json!({"spec": {"replicas": 0}, "status": {"observedGeneration": u32::MAX}});
+                let object = json!({
+                    "data": {"config": ""},
+                    "spec": {"replicas": 0},
+                    "status": {"observedGeneration": u32::MAX},
+                });
                 self.kubernetes.set(&path, object);
             }
         }
     }
 
-    /// Deletes one object at a time, because a part that is removed as a whole is meant to stay so.
+    /// Returns the path of the object that a user changes. That is one at a time, because a part that is
+    /// removed as a whole is meant to stay so.
+    fn object_to_change(&self, choice: usize) -> Option<String> {
+        let is_intact = !self.lacks_object("") && !self.has_inherited_nodes();
+        let path = paths(|_| true).swap_remove(choice % OBJECTS.len());
+        (is_intact && self.api_works() && self.has_shown_objects).then_some(path)
+    }
+
     pub(super) fn delete_object(&mut self, choice: usize) -> Option<()> {
-        if self.lacks_object("") || self.has_inherited_nodes() || !self.api_works() || !self.has_shown_objects
-        {
-            return None;
-        }
-        self.kubernetes.remove(&paths(|_| true)[choice % OBJECTS.len()]);
+        self.kubernetes.remove(&self.object_to_change(choice)?);
         Some(())
+    }
+
+    /// One choice in three removes the data of a ConfigMap that new nodes fetch. The edits that stop CoreDNS
+    /// or kube-proxy are `DnsDown` and `ProxyDown`.
+    pub(super) fn edit_object(&mut self, choice: usize) -> Option<()> {
+        let path = self.object_to_change(choice / 3).filter(|_| !self.etcd.is_full())?;
+        if choice.is_multiple_of(3) {
+            let path = paths(|step| step.ends_with("_config")).swap_remove(choice % 2);
+            self.kubernetes.patch(&path, &json!({"data": null}));
+        } else {
+            self.kubernetes.patch(&path, &json!({"data": {EDIT: ""}}));
+        }
+        Some(())
+    }
+
+    /// Checks invariant 9 for a request that the product has sent to Kubernetes.
+    pub(super) fn keeping_edits<T>(&mut self, path: &str, request: impl FnOnce(&mut Self) -> T) -> T {
+        let is_edited = |site: &Self| site.kubernetes.get(path)["data"][EDIT].is_string();
+        let is_watched = OBJECTS.iter().any(|(_, name, _)| path.ends_with(name)) && is_edited(self);
+        let response = request(self);
+        if is_watched && !is_edited(self) {
+            self.violate(format!("invariant 9, a user's edit was undone: {path}"));
+        }
+        response
+    }
+
+    fn is_missing(&self, path: &str) -> bool {
+        self.kubernetes.get(path).get("data").is_none_or(Value::is_null)
     }
 
     /// Whether an object is missing whose step contains `part`.
     pub(crate) fn lacks_object(&self, part: &str) -> bool {
-        paths(|step| step.contains(part)).iter().any(|path| self.kubernetes.get(path).is_null())
+        paths(|step| step.contains(part)).iter().any(|path| self.is_missing(path))
     }
 
     /// Runs the steps of an errand's script on a master.

@@ -346,20 +346,29 @@ impl Site {
     }
 
     fn findings_for(&self, is_selected: impl Fn(&Edit) -> bool) -> Vec<Code> {
-        let is_felt = |edit: &&Edit| is_selected(edit) && self.nodes().any(|node| edit.effect.concerns(node));
+        // To undo an edit does not bring back a master that has left etcd.
+        let curable = || self.nodes().filter(|node| !node.is_master || self.etcd.has_member(&node.address));
+        let is_felt = |edit: &&Edit| is_selected(edit) && curable().any(|node| edit.effect.concerns(node));
         let of_edits = self.edits.iter().filter(is_felt).filter_map(|edit| edit.code);
         of_edits.chain(self.etcd.is_full().then_some(Code::EtcdFull)).collect()
     }
 
-    /// The resources from which a user has removed the mark or the port by which restored members would find
-    /// them.
+    /// The resources from which a user has removed the mark by which restored members would find them.
     pub(super) fn unmarked_resources(&self) -> Vec<&str> {
         let is_of_mark = |edit: &&Edit| matches!(edit.field, Some("/description" | "/metadata"));
-        let addresses = self.cloud.resources.list("floatingips").iter();
-        let loose =
-            addresses.filter(|address| address["port_id"].is_null() && address["description"].is_string());
-        let unmarked = self.edits.iter().filter(is_of_mark).map(|edit| edit.id.as_str());
-        unmarked.chain(loose.map(|address| text(&address["id"]))).collect()
+        self.edits.iter().filter(is_of_mark).map(|edit| edit.id.as_str()).collect()
+    }
+
+    /// The user takes over the floating IPs that a resync has left to them.
+    pub(crate) fn keep_named_addresses(&mut self, differences: &Value) {
+        let left =
+            Vec::from_iter(items(differences).iter().map(text).filter(|note| note.ends_with("stays yours")));
+        for address in self.cloud.resources.list("floatingips") {
+            let id = text(&address["id"]);
+            if left.iter().any(|note| note.contains(id)) {
+                self.protected.push(("floatingips", id.to_owned()));
+            }
+        }
     }
 
     /// Associates the API's address again. An operator allocates one that was deleted.

@@ -141,7 +141,9 @@ impl SharedSite {
         Ok(match (head.uri.path(), site.kubernetes.watch(&request)) {
             (_, Some(lines)) => listener::streamed(lines),
             ("/version", _) => listener::response(Answer::plain(200, json!({"gitVersion": version}))),
-            _ => listener::response(site.kubernetes.execute(&request).0),
+            (path, _) => {
+                listener::response(site.keeping_edits(path, |site| site.kubernetes.execute(&request).0))
+            }
         })
     }
 

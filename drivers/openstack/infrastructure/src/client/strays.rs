@@ -114,11 +114,20 @@ impl Client<'_> {
             let listed = self.list(Kind::Port, &[]).await?;
             strays.found.extend(sieve.select(Kind::Port, &listed));
         }
+        let mut addresses = Vec::new();
         for ports in ports.chunks(PORTS_PER_REQUEST) {
             let query = Vec::from_iter(ports.iter().map(|port| ("port_id", port.as_str())));
-            let listed = self.list(Kind::FloatingIp, &query).await?;
-            strays.found.extend(sieve.select(Kind::FloatingIp, &listed));
+            addresses.extend(self.list(Kind::FloatingIp, &query).await?);
         }
+        // A user may have taken a newer floating IP from its port. There is one only if other resources are
+        // newer too, or if it stands in for a recorded one.
+        let is_listed = |id: &String| addresses.iter().any(|found| found.id.non_empty().as_ref() == Some(id));
+        let recorded = ledger.entries().filter(|entry| entry.role.kind() == Kind::FloatingIp);
+        let lacks_recorded = !recorded.filter_map(|entry| entry.id.as_ref()).all(is_listed);
+        if lacks_recorded || !strays.found.is_empty() {
+            addresses = self.list(Kind::FloatingIp, &[]).await?;
+        }
+        strays.found.extend(sieve.select(Kind::FloatingIp, &addresses));
 
         // Of several with one mark, the oldest is the original.
         strays.found.sort_by_cached_key(|stray| {
