@@ -103,8 +103,11 @@ fn main() -> Result<ExitCode> {
         }
         Command::Shrink { sequence } => campaign(&[("sequence".to_owned(), sequence)], Duration::MAX, 1),
         Command::Replay { sequence } => {
-            let result =
-                run::execute(&sequence, true).inspect_err(|failure| println!("FAILED: {}", failure.message));
+            let result = run::execute(&sequence, true);
+            match &result {
+                Ok(_) => println!("PASSED"),
+                Err(failure) => println!("FAILED: {}", failure.message),
+            }
             Ok(ExitCode::from(u8::from(result.is_err())))
         }
     }

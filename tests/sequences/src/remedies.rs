@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use model::cluster::{declined::Declined, finding::Code};
 use serde_json::Value;
 use testkit::backend::magnum::MagnumCluster;
@@ -83,14 +83,20 @@ impl Run {
             let summary = self.summary();
             let remedy = self.remedy(&refusal, refusals, round).await?;
             self.site.lock().log(format_args!("REMEDY for {summary}"));
-            let Some((action, request)) = remedy else {
+            let Some((action, mut request)) = remedy else {
                 // The owner's own repairs back off for up to an hour.
                 self.skip(Duration::from_secs(30 << round.min(5))).await?;
                 refusal.clear();
                 continue;
             };
             if action == Action::RestoreSnapshot {
-                self.check_restore_is_needed().await?;
+                // The finding names a reboot first.
+                if self.has_finding(Code::NodeNotReady) && self.site.lock().reboot_unregistered() {
+                    refusal.clear();
+                    self.wait(2 * POLL).await?;
+                    continue;
+                }
+                request = self.justify_restore(request).await?;
                 if !self.shape.has_store() {
                     return Ok(false);
                 }
@@ -109,13 +115,26 @@ impl Run {
         )
     }
 
-    /// Invariant 10: a restore loses data, so it must be no remedy while etcd has a quorum. An unfinished
-    /// restore has given up that data already.
-    async fn check_restore_is_needed(&self) -> Result<()> {
+    /// Invariant 10: a restore loses data, so while etcd has a quorum it must be of a new snapshot, which the
+    /// status asks for. An unfinished restore has given up that data already. Returns the restore to send.
+    async fn justify_restore(&mut self, restore: Request) -> Result<Request> {
         let has_quorum = self.site.lock().has_quorum();
         let is_repeated = text(&requests::last_operation(&self.member).await?["kind"]).contains("restore");
-        ensure!(!has_quorum || is_repeated, "invariant 10, the only remedy loses data: {}", self.summary());
-        Ok(())
+        if !has_quorum || is_repeated {
+            return Ok(restore);
+        }
+        let summary = self.summary();
+        ensure!(summary.contains("take a snapshot"), "invariant 10, the only remedy loses data: {summary}");
+        if !self.shape.has_store() {
+            return Ok(restore);
+        }
+        let earlier = requests::snapshots(&self.member).await?;
+        self.act(Action::Snapshot, 0).await?;
+        self.wait(2 * POLL).await?;
+        let all = requests::snapshots(&self.member).await?;
+        let new = all.iter().position(|snapshot| !earlier.contains(snapshot));
+        let new = new.with_context(|| format!("invariant 10, no new snapshot can be taken: {summary}"))?;
+        Ok(requests::restore(&self.member, new, None).await?.unwrap_or_default())
     }
 
     /// Applies the remedies that need no operation, which lose no data. Returns whether there was one.

@@ -175,7 +175,7 @@ pub(crate) async fn on_operation(member: &Member, verb: &str) -> Result<Request>
 }
 
 /// Returns the snapshots that are ready, the newest first.
-async fn snapshots(member: &Member) -> Result<Vec<String>> {
+pub(crate) async fn snapshots(member: &Member) -> Result<Vec<String>> {
     let all = member.get(&format!("{CLUSTER}/snapshots")).await?;
     let ready = items(&all["snapshots"]).iter().filter(|snapshot| snapshot["status"] == "READY");
     Ok(ready.map(|snapshot| text(&snapshot["uuid"]).to_owned()).collect())

@@ -265,7 +265,10 @@ pub(super) fn masters_problem(
         Objection::TooFew => None,
         // The records may not show it, so a request to replace the other master would point back at this one.
         Objection::NoQuorum { .. } => problem.map(|problem| {
-            format!("{problem}, so the cluster would lose its quorum; if that lasts, restore a snapshot")
+            format!(
+                "{problem}, so the cluster would lose its quorum; reboot the masters that are down, and if that \
+                 does not help, take a snapshot and restore it"
+            )
         }),
         Objection::DeadFirst(_) | Objection::AlsoDead(_) => problem,
     }

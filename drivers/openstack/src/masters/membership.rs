@@ -5,6 +5,7 @@
 
 use drivers_core::Error;
 use drivers_engines::kubernetes::etcd;
+use drivers_engines::kubernetes::etcd::AlarmKind;
 use futures::future::join_all;
 use infrastructure::Role;
 use model::cluster::{
@@ -99,7 +100,15 @@ pub(super) async fn leave_etcd(
     let api = owned.api().await?;
     // etcd lets a working member go only after the dead ones.
     api.remove_etcd_members(&peer.name, &Vec::from_iter(owned.state.stale_members())).await?;
-    api.remove_etcd_members(&peer.name, slot.serving().addresses.fixed.as_slice()).await
+    api.remove_etcd_members(&peer.name, slot.serving().addresses.fixed.as_slice()).await?;
+    if owned.state.head.etcd_blockers.contains(&name) {
+        // An alarm outlives the member that has raised it. The others are known to have room.
+        let alarms = api.etcd_alarms(&peer.name).await?;
+        for alarm in alarms.iter().filter(|alarm| alarm.kind == AlarmKind::NoSpace) {
+            api.clear_etcd_alarm(&peer.name, alarm).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Lets the successors that run and are [`Phase::AwaitingExpulsions`] join, and expels the masters that would

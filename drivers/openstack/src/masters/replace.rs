@@ -94,11 +94,14 @@ async fn advance(
     }
 }
 
-/// Whether etcd may have more members than the rule has counted, so that it could stop with this server.
+/// Whether etcd may have more members than the rule has counted, so that it could stop with this server,
+/// or this member keeps it full.
 fn must_leave_first(state: &State, slot: &Slot, members: &Membership) -> bool {
     let peers = members.members.iter().filter(|member| member.name != slot.name()).count();
     match peers {
         0 => false,
+        // Its successor needs writes, and it would raise the alarm again until its server has gone.
+        _ if state.head.etcd_blockers.contains(&slot.name()) => true,
         // A master that has failed late in its boot may be the second of two members.
         1 => true,
         // Members without a server raise the quorum.
