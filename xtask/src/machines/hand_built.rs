@@ -51,10 +51,12 @@ pub(super) fn choose() -> Result<()> {
 
 fn check(directory: &str) -> Result<()> {
     let versions = versions(directory)?;
-    if versions.is_empty() && files::exists(&format!("{directory}/mesos")) {
+    if versions.is_empty() {
+        let has_other =
+            ["mesos", "terraform"].iter().any(|name| files::exists(&format!("{directory}/{name}")));
+        ensure!(has_other, "it has no directory kubernetes/vX.Y.Z, mesos or terraform");
         return Ok(());
     }
-    ensure!(!versions.is_empty(), "it has no directory kubernetes/vX.Y.Z, and none named mesos");
     let mut paths = RUNTIME.map(|name| format!("runtime/{name}")).to_vec();
     for version in versions {
         paths.extend(OF_A_RELEASE.map(|name| format!("kubernetes/v{version}/{name}")));
@@ -109,7 +111,7 @@ mod tests {
         let (_directory, path) = files::temporary().unwrap();
         assert_eq!(
             check(&path).unwrap_err().to_string(),
-            "it has no directory kubernetes/vX.Y.Z, and none named mesos"
+            "it has no directory kubernetes/vX.Y.Z, mesos or terraform"
         );
         files::create_directories(&path, &["kubernetes/v1.35.10", "kubernetes/v1.35.9"]).unwrap();
         assert_eq!(versions(&path).unwrap(), ["1.35.9", "1.35.10"]);
