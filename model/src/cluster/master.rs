@@ -192,7 +192,7 @@ pub fn describe(objection: &Objection) -> String {
     match objection {
         Objection::NoQuorum { up, members } => format!(
             "the cluster would lose its quorum, because only {up} of {members} masters are ready; bring one \
-             back, or restore a snapshot"
+             back, or restore a snapshot; if the API still works, take a snapshot first"
         ),
         Objection::DeadFirst(name) => format!("master {name} is not ready; replace it first"),
         Objection::AlsoDead(name) => {

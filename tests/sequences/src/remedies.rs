@@ -96,13 +96,16 @@ impl Run {
                     self.wait(2 * POLL).await?;
                     continue;
                 }
-                request = self.justify_restore(request).await?;
+                request = self.justify_restore(request, &refusal).await?;
                 if !self.shape.has_store() {
                     return Ok(false);
                 }
             }
             let response = self.send(action, &request).await?;
             self.site.lock().log(format_args!("{} {}: {response}", request.0, request.1));
+            if response.ends_with(Declined::ResourceUnexplained.word()) {
+                self.site.lock().restore_names();
+            }
             tried.push(format!("{action:?} {response:.90}"));
             (refusal, refusals) =
                 if response.starts_with('2') { (String::new(), refusals) } else { (response, refusals + 1) };
@@ -117,14 +120,18 @@ impl Run {
 
     /// Invariant 10: a restore loses data, so while etcd has a quorum it must be of a new snapshot, which the
     /// status asks for. An unfinished restore has given up that data already. Returns the restore to send.
-    async fn justify_restore(&mut self, restore: Request) -> Result<Request> {
+    async fn justify_restore(&mut self, restore: Request, refusal: &str) -> Result<Request> {
         let has_quorum = self.site.lock().has_quorum();
         let is_repeated = text(&requests::last_operation(&self.member).await?["kind"]).contains("restore");
-        if !has_quorum || is_repeated {
+        // One of the README's limits: such masters cannot get new certificates.
+        let cannot_rotate = self.has_resynced && self.summary().contains("the CA has expired");
+        if !has_quorum || is_repeated || cannot_rotate {
             return Ok(restore);
         }
         let summary = self.summary();
-        ensure!(summary.contains("take a snapshot"), "invariant 10, the only remedy loses data: {summary}");
+        let is_advised =
+            [summary.as_str(), refusal].iter().any(|message| message.contains("take a snapshot"));
+        ensure!(is_advised, "invariant 10, the only remedy loses data: {summary}");
         if !self.shape.has_store() {
             return Ok(restore);
         }
@@ -141,6 +148,10 @@ impl Run {
     async fn follow_findings(&mut self) -> Result<bool> {
         let mut has_acted = self.has_finding(Code::EtcdFull) && self.site.lock().etcd.delete_data();
         has_acted |= self.has_finding(Code::NodesDeleted) && self.site.lock().reboot_unregistered();
+        if self.has_finding(Code::ObjectsMissing) && self.summary().contains("by hand") {
+            self.site.lock().install_objects(|_| true);
+            has_acted = true;
+        }
         for word in self.findings() {
             has_acted |= self.site.lock().undo_edits(word);
         }

@@ -43,6 +43,7 @@ struct Backup {
     permissions: (bool, bool),
     cas: String,
     milestones: String,
+    has_seen_objects: bool,
 }
 
 pub(crate) struct Run {
@@ -58,6 +59,8 @@ pub(crate) struct Run {
     /// Whether a restore has taken the members back to before a CA rotation. No remedy exists for that, so
     /// the cluster must only stay unharmed and deletable.
     pub has_lost_ca: bool,
+    /// Whether a resync may have found masters, which then cannot follow a CA rotation.
+    pub has_resynced: bool,
     /// The start of an outage, while only repairs have been needed to end it.
     pub repairable_since: Option<Instant>,
     /// Whether the API worked at the last tick.
@@ -116,6 +119,7 @@ impl Run {
             is_disturbed: false,
             has_failed: false,
             has_lost_ca: false,
+            has_resynced: false,
             repairable_since: None,
             api_has_worked: false,
             declared: Declared::default(),
@@ -190,21 +194,7 @@ impl Run {
     pub(crate) async fn act(&mut self, action: Action, choice: usize) -> Result<String> {
         match action {
             Action::BackUpMembers => self.back_up().await?,
-            Action::RestoreMembers => {
-                let (cas, milestones) = self.site.lock().milestones();
-                let forgets_rotation = self.backup.cas != cas;
-                // The manual asks for a backup after each CA rotation and each step of an adoption, because
-                // nothing else holds their results. The same goes for a resource that has lost its mark.
-                if self.backup.milestones != milestones || (forgets_rotation && choice != 5) {
-                    self.back_up().await?;
-                } else {
-                    self.has_lost_ca |= forgets_rotation;
-                }
-                self.installation.restart(&mut self.member, Some(&self.backup.file)).await?;
-                self.permit(self.backup.permissions);
-                self.is_disturbed = true;
-                self.has_failed = true;
-            }
+            Action::RestoreMembers => self.restore_members(choice).await?,
             Action::RollAndGrow => return self.roll_and_grow().await,
             Action::RestartMember => self.restart_member().await?,
             Action::RecoverMember => self.installation.recover(&mut self.member).await?,
@@ -243,6 +233,26 @@ impl Run {
             }
         }
         Ok("done".to_owned())
+    }
+
+    async fn restore_members(&mut self, choice: usize) -> Result<()> {
+        let (cas, milestones) = self.site.lock().milestones();
+        let forgets_rotation = self.backup.cas != cas;
+        // The owner restores only the objects that it has seen.
+        let forgets_object = !self.backup.has_seen_objects && self.site.lock().lacks_object("");
+        // The manual asks for a backup after each CA rotation and each step of an adoption, because nothing
+        // else holds their results. The same goes for a resource that has lost its mark.
+        if self.backup.milestones != milestones || forgets_object || (forgets_rotation && choice != 5) {
+            self.back_up().await?;
+        } else {
+            self.has_lost_ca |= forgets_rotation;
+        }
+        self.site.lock().has_shown_objects = self.backup.has_seen_objects;
+        self.installation.restart(&mut self.member, Some(&self.backup.file)).await?;
+        self.permit(self.backup.permissions);
+        self.is_disturbed = true;
+        self.has_failed = true;
+        Ok(())
     }
 
     async fn roll_and_grow(&mut self) -> Result<String> {
@@ -286,7 +296,8 @@ impl Run {
     async fn back_up(&mut self) -> Result<()> {
         let file = self.member.back_up().await?;
         let (cas, milestones) = self.site.lock().milestones();
-        self.backup = Backup { file, permissions: self.permissions, cas, milestones };
+        let has_seen_objects = self.site.lock().has_shown_objects;
+        self.backup = Backup { file, permissions: self.permissions, cas, milestones, has_seen_objects };
         Ok(())
     }
 
@@ -333,6 +344,7 @@ impl Run {
         }
         let json = response.json();
         if action == Action::Resync {
+            self.has_resynced |= response.status == 200;
             self.site.lock().keep_named_addresses(&json["differences"]);
         }
         let detail = if action == Action::Resync {

@@ -20,6 +20,15 @@ impl Health {
     pub(crate) fn is_interruption(&self) -> bool {
         matches!(self, Self::Busy(status) if ["REBOOT", "HARD_REBOOT", "MIGRATING"].contains(&status.as_str()))
     }
+
+    /// Whether a server's guest runs. It does during a live migration, and while a resize awaits confirmation.
+    pub(crate) fn runs_guest(&self) -> bool {
+        match self {
+            Self::Ready => true,
+            Self::Busy(status) => ["MIGRATING", "VERIFY_RESIZE", "PASSWORD"].contains(&status.as_str()),
+            Self::Failed(_) | Self::Deleting => false,
+        }
+    }
 }
 
 /// An ingress rule in a form in which equivalent rules are equal.

@@ -87,6 +87,15 @@ fn next_step(members: &[Member], is_full: bool, is_silent_one: bool) -> Option<S
     Some(Step::Defragment(&member.master))
 }
 
+/// Calls [`keep_room`] only if etcd is known to be full, or the cluster seems to take no writes.
+pub(super) async fn cure_if_full(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result<(), Error> {
+    let is_full = owned.state.head.findings.contains_key(Code::EtcdFull.part());
+    if is_full || matches!(api.have_writes_stalled().await, Ok(true)) {
+        Box::pin(keep_room(owned, api)).await?;
+    }
+    Ok(())
+}
+
 /// Reads the members' sizes, takes the next step, and updates the findings. Returns whether a repair is under way.
 pub(super) async fn keep_room(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result<bool, Error> {
     // A master whose boot has failed may have joined etcd before that.

@@ -107,10 +107,7 @@ pub(super) async fn check_in_operation(
     }
     Box::pin(address::check(owned, inspection)).await?;
     let api = owned.api().await?;
-    let is_full = owned.state.head.findings.contains_key(Code::EtcdFull.part());
-    if is_full || matches!(api.have_writes_stalled().await, Ok(true)) {
-        Box::pin(etcd_space::keep_room(owned, &api)).await?;
-    }
+    etcd_space::cure_if_full(owned, &api).await?;
     // An errand would hold up the nodes' part in a rotation.
     if is_ready && owned.state.followers.values().all(|follower| follower.is_only_for_errand) {
         Box::pin(objects::restore(owned, &api, Occasion::Operation)).await?;

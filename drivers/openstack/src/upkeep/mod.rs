@@ -102,7 +102,12 @@ async fn inspect(owned: &OwnedCluster<'_>, is_idle: bool) -> Result<Inspection, 
 async fn make_round(owned: &mut OwnedCluster<'_>) -> Result<Vec<String>, Error> {
     let Some(config) = &mut owned.state.config else { return Ok(Vec::new()) };
     access::follow_ranges(config, owned.settings, owned.desired, None)?;
-    audit::refresh(owned).await?;
+    if let Err(error) = audit::refresh(owned).await {
+        if let Err(error) = Box::pin(cure_etcd_without_cloud(owned)).await {
+            tracing::debug!(cluster = %owned.uuid, %error, "failed to check etcd's space");
+        }
+        return Err(error);
+    }
     if !owned.state.head.initialized || audit::is_frozen(owned) {
         return keep_in_touch(owned).await;
     }
@@ -142,6 +147,18 @@ async fn make_round(owned: &mut OwnedCluster<'_>) -> Result<Vec<String>, Error> 
         Err(problem) => problem.to_string(),
     });
     Ok(repairs.collect())
+}
+
+/// A new owner cannot compare its records with a cloud that is down. Unless the members have been restored, a
+/// full etcd need not wait for that.
+async fn cure_etcd_without_cloud(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
+    let head = &owned.state.head;
+    if !head.initialized || audit::is_frozen(owned) || audit::is_suspect(head, owned.desired, owned.epoch) {
+        return Ok(());
+    }
+    let api = owned.api().await?;
+    etcd_space::cure_if_full(owned, &api).await?;
+    owned.save().await
 }
 
 /// The round of a cluster that is frozen, or has never run. It only keeps the members and the cluster able to

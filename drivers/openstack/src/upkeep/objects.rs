@@ -148,7 +148,10 @@ pub(super) async fn restore(
             format!("deleted: {names}; wait until {} has created that again", owing.replace(';', ","))
         }
         None if may_begin => {
-            format!("deleted: {names}; replace a master, because none that Jeroboam has booted is ready")
+            format!(
+                "deleted: {names}; create that by hand, or replace a master, because none that Jeroboam has \
+                 booted is ready"
+            )
         }
         None => format!("deleted: {names}; wait for the next repair, which comes ten minutes after the last"),
     };

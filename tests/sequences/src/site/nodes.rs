@@ -278,6 +278,11 @@ impl Site {
         guests.retain(|id, guest| {
             let server = self.cloud.resources.find("servers", id);
             guest.is_deleted = server.is_none_or(|server| server["OS-EXT-STS:task_state"] == "deleting");
+            // Nova shows that status only once the host has powered the guest off. A user's stop can be undone.
+            let is_off = server.is_some_and(|server| server["status"] == "SHUTOFF");
+            if is_off && !self.has_effect(&Effect::Server(id.clone())) {
+                guest.stop();
+            }
             let is_alive =
                 (guest.is_running || guest.is_suspended) && (guest.compute_is_down || !guest.is_deleted);
             let effects =

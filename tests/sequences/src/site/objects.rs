@@ -35,7 +35,7 @@ fn paths(is_selected: impl Fn(&str) -> bool) -> Vec<String> {
 
 impl Site {
     /// Creates the missing objects of the selected steps.
-    pub(super) fn install_objects(&mut self, is_selected: impl Fn(&str) -> bool) {
+    pub(crate) fn install_objects(&mut self, is_selected: impl Fn(&str) -> bool) {
         for path in paths(is_selected) {
             if self.is_missing(&path) {
                 // The Deployment has no pods to wait for.

@@ -397,8 +397,15 @@ impl Site {
 
     /// Follows the remedy of a finding, if that is to undo an edit. Returns whether it was.
     pub(crate) fn undo_edits(&mut self, word: &str) -> bool {
-        let is_named =
-            |edit: &Edit| edit.is_reversible() && edit.code.is_some_and(|code| code.word() == word);
+        self.undo(|edit| edit.is_reversible() && edit.code.is_some_and(|code| code.word() == word))
+    }
+
+    /// Follows the remedy of a resync that cannot tell a resource's node.
+    pub(crate) fn restore_names(&mut self) {
+        self.undo(|edit| edit.field == Some("/name"));
+    }
+
+    fn undo(&mut self, is_named: impl Fn(&Edit) -> bool) -> bool {
         let named = Vec::from_iter(self.edits.extract_if(.., |edit| is_named(edit)));
         for edit in &named {
             let resource = self.cloud.resources.find_mut(edit.kind, &edit.id);

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::{Objection, balancer::check_balancer, quota::check_quota, read};
 use crate::{
     ledger::{Entry, Ledger},
-    observation::{Health, Observation, Resource},
+    observation::{Observation, Resource},
     role::Role,
     spec::{NodeId, Spec, Tier},
 };
@@ -98,7 +98,7 @@ pub(crate) fn review(
 }
 
 fn runs(server: Option<&Resource>) -> bool {
-    server.is_some_and(|server| server.health == Health::Ready)
+    server.is_some_and(|server| server.health.runs_guest())
 }
 
 impl<'a> Review<'a> {
