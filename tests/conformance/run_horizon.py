@@ -21,7 +21,21 @@ from django.urls import URLResolver
 from django.urls.resolvers import RegexPattern
 from magnumclient.common.utils import generate_csr_and_key
 
-from session import KEYSTONE, REGION, Json, container_infra, expect, login, wait_for
+from session import (
+    API_ADDRESS,
+    IMAGE,
+    KEYSTONE,
+    NETWORK_DRIVER,
+    NEXT_IMAGE,
+    NEXT_VERSION,
+    REGION,
+    VERSION,
+    Json,
+    container_infra,
+    expect,
+    login,
+    wait_for,
+)
 
 os.environ["DJANGO_SETTINGS_MODULE"] = "horizon_settings"
 django.setup()
@@ -35,7 +49,7 @@ from openstack_dashboard.api.rest import urls  # noqa: E402
 TEMPLATE_DEFAULTS: Json = {
     "coe": "kubernetes",
     "docker_storage_driver": "overlay2",
-    "network_driver": "calico",
+    "network_driver": NETWORK_DRIVER,
     "volume_driver": "cinder",
     "floating_ip_enabled": True,
 }
@@ -76,7 +90,7 @@ class Dashboard:
 
     def create_template(self, **fields: object) -> str:
         external = next(network["id"] for network in self.call("GET", "networks/")["items"] if network["name"] == "public")
-        form = TEMPLATE_DEFAULTS | {"image_id": "atomic", "external_network_id": external} | fields
+        form = TEMPLATE_DEFAULTS | {"image_id": IMAGE, "external_network_id": external} | fields
         return str(self.call("POST", "cluster_templates/", form, 201)["uuid"])
 
     def update_template(self, template_id: str, **changes: object) -> Json:
@@ -155,8 +169,8 @@ class Templates(unittest.TestCase):
         # A checkbox that was ticked and cleared again is sent as false.
         flags = {"public": False, "hidden": False, "registry_enabled": False, "tls_disabled": False}
         fields |= flags | private_network()
-        template_id = member.create_template(**fields, labels="team=a,kube_tag=v1.20.2")
-        expect(member.call("GET", f"cluster_templates/{template_id}"), **fields, labels={"team": "a", "kube_tag": "v1.20.2"})
+        template_id = member.create_template(**fields, labels=f"team=a,kube_tag={VERSION}")
+        expect(member.call("GET", f"cluster_templates/{template_id}"), **fields, labels={"team": "a", "kube_tag": VERSION})
         changes: Json = {"docker_volume_size": 7, "master_lb_enabled": False, "flavor_id": "m1.medium"}
         updated = member.update_template(template_id, **changes, http_proxy="", labels="team=b")
         expect(updated, **fields | changes | {"http_proxy": None}, labels={"team": "b"})
@@ -178,8 +192,10 @@ class ClusterActions(unittest.TestCase):
     @classmethod
     def setUpClass(cls) -> None:
         # The upgrade form offers only templates with a higher kube_tag. Masters need a volume to keep their data through an upgrade.
-        cls.template_id = member.create_template(name="current", docker_volume_size=5, labels="kube_tag=v1.20.2")
-        cls.next_template_id = member.create_template(name="next", image_id="atomic-next", docker_volume_size=5, labels="kube_tag=v1.21.0")
+        cls.template_id = member.create_template(name="current", docker_volume_size=5, labels=f"kube_tag={VERSION}")
+        cls.next_template_id = member.create_template(
+            name="next", image_id=NEXT_IMAGE, docker_volume_size=5, labels=f"kube_tag={NEXT_VERSION}"
+        )
         cls.cluster_id = member.create_cluster("from-horizon", cls.template_id, {})
         member.wait(cls.cluster_id, "CREATE_COMPLETE")
 
@@ -190,7 +206,7 @@ class ClusterActions(unittest.TestCase):
         self.assertEqual(member.ids("clusters/"), [self.cluster_id])
         cluster = member.call("GET", f"clusters/{self.cluster_id}")
         expect(cluster, name="from-horizon", node_count=1, master_count=1, keypair="testkey", create_timeout=60, master_lb_enabled=False)
-        expect(cluster["labels"], kube_tag="v1.20.2", availability_zone="nova")
+        expect(cluster["labels"], kube_tag=VERSION, availability_zone="nova")
 
     def test_02_stats(self) -> None:
         expect(member.call("GET", "stats/")["stats"], clusters=1, nodes=2)
@@ -205,7 +221,7 @@ class ClusterActions(unittest.TestCase):
         download = member.call("GET", f"clusters/{self.cluster_id}/config/download")
         self.assertEqual(download["clusters"][0]["cluster"]["server"], server)
         self.assertIn("client-key-data", download["users"][0]["user"])
-        self.assertRegex(server, r"^https://127\.0\.0\.1:")
+        self.assertRegex(server, API_ADDRESS)
         context = ssl.create_default_context(cadata=config["ca"])
         with tempfile.TemporaryDirectory() as directory:
             client = Path(directory, "client.pem")
@@ -232,7 +248,7 @@ class ClusterActions(unittest.TestCase):
         form = {"cluster_template": self.next_template_id, "max_batch_size": 1, "nodegroup": "default-worker"}
         member.call("POST", f"clusters/{self.cluster_id}/upgrade", form)
         member.wait(self.cluster_id, "UPDATE_COMPLETE")
-        expect(member.api.get(f"/clusters/{self.cluster_id}/nodegroups/default-worker").json(), image_id="atomic-next")
+        expect(member.api.get(f"/clusters/{self.cluster_id}/nodegroups/default-worker").json(), image_id=NEXT_IMAGE)
 
     def test_08_rotate_certificate(self) -> None:
         before = self.ca()
@@ -254,8 +270,8 @@ class ClusterActions(unittest.TestCase):
 
 class ClusterOptions(unittest.TestCase):
     def test_defaults(self) -> None:
-        template_id = member.create_template(name="plain", labels="kube_tag=v1.20.2")
-        next_template_id = member.create_template(name="plain-next", image_id="atomic-next", labels="kube_tag=v1.21.0")
+        template_id = member.create_template(name="plain", labels=f"kube_tag={VERSION}")
+        next_template_id = member.create_template(name="plain-next", image_id=NEXT_IMAGE, labels=f"kube_tag={NEXT_VERSION}")
         cluster_id = member.create_cluster("defaults", template_id, {})
         member.wait(cluster_id, "CREATE_COMPLETE")
         # Without volumes an upgrade may be refused, but it must not be accepted and then fail.

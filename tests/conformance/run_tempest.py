@@ -3,9 +3,11 @@
 usage: run_tempest.py check LIST    run the tests in LIST; each must exist and pass
        run_tempest.py record LIST   run the plugin's tests, and write those that pass to LIST
 
+On the test cloud, `check` also requires the test that needs a running Kubernetes.
 Tempest's configuration and log are written to the working directory.
 """
 
+import math
 import os
 import sys
 import unittest
@@ -13,7 +15,7 @@ from collections.abc import Iterator
 from importlib.resources import files
 from pathlib import Path
 
-from session import KEYSTONE, PASSWORD, REGION
+from session import BOOTS, IMAGE, KEYSTONE, PASSWORD, REGION, TIMEOUT_S
 
 CONFIGURATION = f"""
 [DEFAULT]
@@ -35,16 +37,18 @@ neutron = false
 [enforce_scope]
 magnum = true
 [magnum]
-image_id = atomic
+image_id = {IMAGE}
 flavor_id = m1.small
 master_flavor_id = m1.small
 network_driver = flannel
 dns_nameserver = 192.0.2.53
-cluster_creation_timeout = 2
-cluster_delete_timeout = 2
+cluster_creation_timeout = {math.ceil(TIMEOUT_S / 60)}
+cluster_delete_timeout = {math.ceil(TIMEOUT_S / 60)}
 copy_logs = false
 copy_logs_success = false
 """
+# It lists the pods of a running Kubernetes. Its RBAC variant contradicts Magnum's default policy; see README.md.
+NEEDS_KUBERNETES = "test_cluster.ClusterTest.test_create_list_sign_delete_clusters"
 
 
 class Result(unittest.TextTestResult):
@@ -85,8 +89,7 @@ def run(tests: list[unittest.TestCase]) -> set[str]:
 
 def record(listing: Path) -> None:
     tests = discover()
-    # That test lists the pods of a running Kubernetes, which the test OpenStack cannot boot.
-    passed = run([test for test in tests if not name(test).endswith(".test_create_list_sign_delete_clusters")])
+    passed = run([test for test in tests if not name(test).endswith(NEEDS_KUBERNETES)])
     lines = ["# Tests that Magnum 23 passes. Written by `cargo xtask conformance --record-magnum`.", *sorted(passed)]
     lines += [f"# not passed: {test}" for test in sorted(set(map(name, tests)) - passed)]
     listing.write_text("\n".join(lines) + "\n")
@@ -95,6 +98,8 @@ def record(listing: Path) -> None:
 
 def check(listing: Path) -> None:
     required = {line for line in listing.read_text().splitlines() if not line.startswith("#")}
+    if BOOTS:
+        required.add(NEEDS_KUBERNETES)
     passed = run([test for test in discover() if name(test) in required])
     for test in sorted(required - passed):
         print(f"failed, skipped or missing: {test}")

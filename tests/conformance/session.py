@@ -2,6 +2,7 @@
 
 import os
 import time
+from pathlib import Path
 from typing import Any
 
 from keystoneauth1.adapter import Adapter
@@ -11,7 +12,15 @@ from keystoneauth1.session import Session
 KEYSTONE = os.environ["JEROBOAM_TEST_KEYSTONE"]
 PASSWORD = os.environ["JEROBOAM_TEST_KEYSTONE_PASSWORD"]
 REGION = "here"
-TIMEOUT_S = 90
+# On the test cloud, servers boot. Elsewhere the images are empty, and the test kit serves the clusters' APIs.
+BOOTS = "TEST_CLOUD_HOME" in os.environ
+IMAGE, NEXT_IMAGE = ("kubernetes", "kubernetes-next") if BOOTS else ("atomic", "atomic-next")
+VERSION, NEXT_VERSION = ("v1.34.0", "v1.34.3") if BOOTS else ("v1.20.2", "v1.21.0")
+API_ADDRESS = r"^https://203\.0\.113\.\d+:6443$" if BOOTS else r"^https://127\.0\.0\.1:"
+# The forms choose Calico, which the test cloud has only among its hand-built programs.
+LACKS_CALICO = BOOTS and not Path(os.environ["TEST_CLOUD_HOME"], "hand-built/images/typha").exists()
+NETWORK_DRIVER = "flannel" if LACKS_CALICO else "calico"
+TIMEOUT_S, POLL_S = (1200, 2.0) if BOOTS else (90, 0.3)
 
 Json = dict[str, Any]
 
@@ -37,7 +46,7 @@ def wait_for(api: Adapter, path: str, status: str) -> Json:
             return body
         if body.get("status") != pending or time.monotonic() > deadline:
             raise AssertionError(f"{path} did not reach {status}: {body.get('status')}, {body.get('status_reason', body)}")
-        time.sleep(0.3)
+        time.sleep(POLL_S)
 
 
 def expect(actual: Json, **expected: object) -> None:

@@ -18,6 +18,7 @@ from pathlib import Path
 import accidents
 import addons
 import autoscaler
+import clients
 import hand_built
 import hardware
 import maintenance
@@ -65,6 +66,7 @@ GROUPS = {
     "minors": minors.STEPS,
     "tenant": tenant.STEPS,
     "terraform": terraform.STEPS,
+    "clients": clients.STEPS,
 }
 TOPOLOGY = [function.__name__ for function in GROUPS["topology"]]
 HARDWARE = [function.__name__ for function in GROUPS["hardware"]]

@@ -110,7 +110,7 @@ const TASKS: &[Task] = &[
         needs: &[Compilers, DPKG], run: integrations::setup },
     Task { usage: "test-openstack [OPTION…]", duration: "3 h", summary: "drivers and members on a real OpenStack; then clusters on the test cloud",
         needs: &[Compilers, TOOLS], run: integrations::openstack },
-    Task { usage: "conformance [tempest] [opentofu] [horizon] | --record-magnum", duration: "5 min", summary: "Magnum's tempest plugin, OpenTofu and Horizon",
+    Task { usage: "conformance [tempest] [opentofu] [horizon] | --record-magnum | --install", duration: "5 min", summary: "Magnum's tempest plugin, OpenTofu and Horizon",
         needs: &[Compilers], run: conformance::run },
     Task { usage: "monitoring", duration: "3 min", summary: "metrics, alerts, the dashboard and traces against a real Prometheus",
         needs: &[Compilers, Packages(&["iproute2"])], run: |_| integrations::monitoring() },

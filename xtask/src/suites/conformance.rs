@@ -24,11 +24,24 @@ struct Run {
     cloud: OpenStack,
 }
 
+fn install_python() -> Result<String> {
+    install::python_pinned("conformance/python", "tests/conformance/requirements.txt")
+}
+
+/// For `tests/machines/clients.py`, which runs without a network.
+pub(crate) fn install_clients() -> Result<()> {
+    install_python()?;
+    install::python_pinned("conformance/rally", "tests/conformance/requirements-rally.txt").map(drop)
+}
+
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
+    if arguments == ["--install"] {
+        return install_clients();
+    }
     let record = arguments == ["--record-magnum"];
     let suites =
         if record { vec!["tempest"] } else { selection(arguments, &["tempest", "opentofu", "horizon"])? };
-    let venv = install::python_pinned("conformance/python", "tests/conformance/requirements.txt")?;
+    let venv = install_python()?;
     let run = Run { venv, directory: cache("conformance/run"), cloud: OpenStack::shared()? };
     let stop = || Daemon::all(&run.directory).iter().try_for_each(Daemon::kill);
     stop()?;

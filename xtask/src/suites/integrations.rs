@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result};
 
-use super::selection;
+use super::{conformance, selection};
 use crate::{
     cargo::{self, program},
     command::{self, search_path, which},
@@ -170,6 +170,11 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     let cloud = test_cloud_up(&[])?;
     run_groups(&["node_checks", "small_addons", "minors"])?;
     on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/e2e.py"])?;
+    drop(cloud);
+    // The clients' steps change the members' configuration and the roles of the driver's user.
+    conformance::install_clients()?;
+    let cloud = test_cloud_up(&[])?;
+    run_groups(&["clients"])?;
     drop(cloud);
     let cloud = test_cloud_up(&[("TEST_CLOUD_ZONES", "1".to_owned())])?;
     run_groups(&["topology"])?;
