@@ -122,7 +122,7 @@ def rally_files() -> Json:
 
 @own_projects()
 def rally() -> None:
-    """Rally's own bugs fail two workloads, for which it exits with 1. So its report is checked."""
+    """Rally's own bugs fail two workloads, for which it exits with 2. So its report is checked."""
     directory = empty_directory("rally")
     for name, content in rally_files().items():
         (directory / name).write_text(json.dumps(content))
@@ -131,7 +131,7 @@ def rally() -> None:
     program += ["--plugin-paths", SCRIPTS / "rally_context.py"]
     client(directory, *program, "db", "create")
     client(directory, *program, "env", "create", "--name", "test-cloud", "--spec", "cloud.json")
-    client(directory, *program, "task", "start", "task.json", statuses=(0, 1))
+    client(directory, *program, "task", "start", "task.json", statuses=(0, 2))
     client(directory, *program, "task", "report", "--json", "--out", "report.json")
     (task,) = json.loads((directory / "report.json").read_text())["tasks"]
     for (name, _, _, times, bug), subtask in zip(WORKLOADS, task["subtasks"], strict=True):

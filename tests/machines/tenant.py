@@ -239,7 +239,15 @@ def full_etcd_of_one() -> None:
 
 
 def delete_solo() -> None:
-    solo.delete()
+    """A floating IP of the user on the cluster's network holds up the deletion, which names it."""
+    port = network.create_port(network_id=port_of(master(solo)).network_id)
+    address = network.create_ip(floating_network_id=network.find_network("public").id, port_id=port.id)
+    demo.cli("coe", "cluster", "delete", solo.name)
+    eventually("the floating IP to be named", lambda: address.floating_ip_address in (solo.show()["status_reason"] or ""), 240)
+    log(solo.show()["status_reason"])
+    network.delete_ip(address)
+    network.delete_port(port)
+    eventually("the deletion", lambda: not solo.exists())
 
 
 def create_trio() -> None:

@@ -6,7 +6,7 @@
 /// The reason for which the owner refuses a new address or a resync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Declined {
-    /// The API has its floating IP, or has never had one.
+    /// The API has its floating IP, is getting it back, or has never had one.
     AddressNotLost,
     /// The API's port has another floating IP.
     PortOccupied,

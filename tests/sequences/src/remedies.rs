@@ -35,7 +35,8 @@ pub(crate) const KINDS: [&str; 9] = [
 fn named_node(message: &str, choice: usize) -> Option<&str> {
     let words = message.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-');
     let is_node = |word: &str| {
-        ["master-", "minion-", MagnumCluster::RELEASE].iter().any(|prefix| word.starts_with(prefix))
+        // Some codes begin with "master-" too.
+        ["master-0", "minion-", MagnumCluster::RELEASE].iter().any(|prefix| word.starts_with(prefix))
     };
     words.filter(move |word| word.len() >= "master-000000".len() && is_node(word)).cycle().nth(choice)
 }

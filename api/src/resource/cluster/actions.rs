@@ -11,6 +11,7 @@ use model::{
     cluster::{
         self, Cluster,
         change::{Target, is_unfinished},
+        finding::Code,
         resolved,
     },
     command::{ClusterResize, ClusterRestore, ClusterUpgrade},
@@ -234,7 +235,12 @@ fn change_of_masters(
 fn refuse_further_masters(view: &dyn View, cluster: &Cluster, only: &Machine) -> Result<(), Error> {
     let nodes = model::node::query::of_cluster(view, cluster.id)?;
     let name = Some(&only.name);
-    let is_down = nodes.iter().any(|node| node.name.as_ref() == name && node.not_ready);
+    let is_named_in = |code: Code| {
+        let entry = cluster.observed.as_ref().and_then(|observed| observed.health_reason.get(code.part()));
+        entry.is_some_and(|text| text.contains(&only.name))
+    };
+    let is_down = nodes.iter().any(|node| node.name.as_ref() == name && node.not_ready)
+        || [Code::EtcdMemberDown, Code::ControlPlaneDown].into_iter().any(is_named_in);
     let has_others =
         nodes.iter().any(|node| node.group.as_ref() == Some(&only.group) && node.name.as_ref() != name);
     // That resize needs the masters that stay to be ready, so one that is down may go by itself.

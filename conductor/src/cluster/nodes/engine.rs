@@ -61,12 +61,31 @@ fn unavailable(error: &Error) -> String {
 
 impl NodeChange<'_> {
     pub(super) async fn engine(&self) -> Result<Arc<dyn Engine>, Error> {
-        connect(self.shared, self.desired, self.job).await
+        match self.moved.get() {
+            Some(moved) => self.shared.connect(self.desired, moved).await,
+            None => connect(self.shared, self.desired, self.job).await,
+        }
     }
 
     /// Asks the engine for its nodes. The inner error is a reason to wait.
     pub(super) async fn report(&self) -> Result<Result<NodeReport, String>, Error> {
-        Ok(self.engine().await?.node_report().await.map_err(|error| unavailable(&error)))
+        let report = self.engine().await?.node_report().await;
+        if report.is_err() {
+            self.follow_address().await;
+        }
+        Ok(report.map_err(|error| unavailable(&error)))
+    }
+
+    /// A renewal may give the API a new address during an attempt, which the cluster's record gets only later.
+    async fn follow_address(&self) {
+        let Some(recorded) = &self.job.provisioned else { return };
+        if self.provisioner.upkeep().is_some()
+            && let Ok(Some(seen)) = self.provisioner.look(self.desired).await
+            && seen.api_address.is_some()
+            && seen.api_address != recorded.api_address
+        {
+            self.moved.get_or_init(|| seen);
+        }
     }
 
     /// Polls the engine until `problem` finds nothing in its report.

@@ -15,10 +15,10 @@ mod maintenance;
 mod survey;
 mod wait;
 
-use std::{future::Future, time::Duration};
+use std::{future::Future, sync::OnceLock, time::Duration};
 
 use drivers_core::{
-    DesiredCluster, Ending, Error, Mark, NodeEdit, ObservedNode, Phase, Progress, Provisioner,
+    DesiredCluster, Ending, Error, Mark, NodeEdit, ObservedNode, Phase, Progress, Provisioned, Provisioner,
     provision::Roll,
 };
 use model::{node::Node, operation::Machine, template::TemplateSpec};
@@ -62,6 +62,8 @@ pub(crate) struct NodeChange<'a> {
     pacer: Pacer<'a>,
     /// Whether the engine drains its nodes.
     drains: bool,
+    /// Set once the API is known to have another address than the job's.
+    moved: OnceLock<Provisioned>,
     repairs: care::Repairs,
     /// The time of the attempt's last look at a queued resize, or else of its start.
     grown: Instant,
@@ -85,6 +87,7 @@ pub(crate) async fn run(
         job,
         pacer,
         drains,
+        moved: OnceLock::new(),
         repairs: care::Repairs::begin(),
         grown: Instant::now(),
     };

@@ -46,6 +46,9 @@ pub(crate) fn causes(spec: &Spec, ledger: &Ledger, observation: &Observation, no
         // The failure of a node that has not booted is its operation's.
         if let Some(address) = &node.booted_address {
             diagnosis.examine_node(id, node, address);
+        } else if let Some(address) = &node.pinned_address {
+            // Each successor of a single master gets this port, and would fail in the same way.
+            diagnosis.examine_port(id, node, address, None);
         }
     }
     diagnosis.causes
@@ -124,7 +127,7 @@ impl<'a> Diagnosis<'a> {
             _ => {}
         }
         self.examine_volume(id, &subject, server);
-        self.examine_port(id, node, address, server);
+        self.examine_port(id, node, address, Some(server));
     }
 
     fn examine_volume(&mut self, id: &NodeId, of_server: &str, server: &Resource) {
@@ -142,7 +145,7 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    fn examine_port(&mut self, id: &NodeId, node: &Node, address: &str, server: &Resource) {
+    fn examine_port(&mut self, id: &NodeId, node: &Node, address: &str, server: Option<&Resource>) {
         let name = self.spec.name_of(id);
         let role = Role::Port(id.clone());
         if self.is_deleted(&role) {
@@ -153,7 +156,7 @@ impl<'a> Diagnosis<'a> {
         if port.is_disabled {
             self.add(Code::PortDisabled, format!("{subject} is disabled"));
         }
-        if !port.servers.contains(&server.id) {
+        if let Some(server) = server.filter(|server| !port.servers.contains(&server.id)) {
             self.add(Code::PortDetached, format!("{subject} is not attached to the server {}", server.id));
         }
         if port.address.as_deref() != Some(address) {

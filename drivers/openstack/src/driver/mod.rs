@@ -48,6 +48,7 @@ use crate::{
     records::{describe, head::Head, rows, rows::HEAD, state::State},
     rotation::progress,
     snapshots::downloads::Downloads,
+    upkeep::condition,
 };
 /// Limits of one request.
 const LIMITS: Limits =
@@ -219,8 +220,10 @@ impl Provisioner for OpenStack {
             if let Some(reason) = audit::freeze_reason(&head, cluster) {
                 obstacles.push(obstacle(Code::RecordsOutdated, reason));
             }
-            // No node could join or be drained.
-            if let Some(finding) = head.findings.get(Code::EtcdFull.part()).filter(|_| head.etcd_lacks_room) {
+            // No node could join or be drained. With an expired CA the finding cannot be updated, and must
+            // not keep out the rotation.
+            let is_stuck = head.etcd_lacks_room && !condition::has_ca_expired(cluster)?;
+            if let Some(finding) = head.findings.get(Code::EtcdFull.part()).filter(|_| is_stuck) {
                 obstacles
                     .push(Obstacle { ends_with_restore: true, ..obstacle(Code::EtcdFull, finding.clone()) });
             }

@@ -75,8 +75,21 @@ pub(crate) async fn renew(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
             format!("the API's port {port} has the floating IP {address:.50}; disassociate that first");
         return Err(Error::Refused(Declined::PortOccupied.text(&sentence)));
     }
+    if is_only_disassociated(owned, &role).await? {
+        let sentence = "the API's floating IP still exists; wait until the owner has associated it again";
+        return Err(Error::Refused(Declined::AddressNotLost.text(sentence)));
+    }
     give_up(&mut owned.state, role, owned.now_ms)?;
     owned.save().await
+}
+
+/// That is so while a deleted load balancer is being replaced.
+async fn is_only_disassociated(owned: &OwnedCluster<'_>, role: &Role) -> Result<bool, Error> {
+    let own = owned.state.ledger.live(role).filter(|entry| entry.state == EntryState::Ready);
+    let Some(id) = own.and_then(|entry| entry.id.as_ref()) else { return Ok(false) };
+    let found = Collection::FLOATING_IPS.show(&owned.session, id, "").await;
+    let found = found.map_err(failed("the API's floating IP"))?;
+    Ok(found.is_some_and(|address| address["port_id"].is_null()))
 }
 
 fn give_up(state: &mut State, role: Role, now_ms: u64) -> Result<(), Error> {

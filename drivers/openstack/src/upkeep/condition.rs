@@ -25,6 +25,12 @@ pub(super) fn expiry(certificate: &str, wall_ms: u64) -> Option<String> {
     }
 }
 
+pub(crate) fn has_ca_expired(desired: &DesiredCluster) -> Result<bool, Error> {
+    let now_s = desired.ledger.store()?.wall_ms() / 1000;
+    let end_s = CertificateAuthority::not_after(desired.authorities.signer_certificate());
+    Ok(end_s.is_ok_and(|end_s| i128::from(end_s) < i128::from(now_s)))
+}
+
 /// Reads one row, and calls neither the cloud nor the cluster.
 pub(crate) async fn read(epoch: Option<u64>, desired: &DesiredCluster) -> Result<Option<Condition>, Error> {
     let store = desired.ledger.store()?;

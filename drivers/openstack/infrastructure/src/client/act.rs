@@ -14,8 +14,8 @@ use crate::{
     spec::Spec,
 };
 
-/// The most ports that a refused deletion names.
-const MAX_NAMED_PORTS: usize = 5;
+/// The most ports or floating IPs that a refused deletion names.
+const MAX_NAMED: usize = 5;
 /// Octavia's OVN provider leaves the port of its health checks behind if any load balancer in the cloud has
 /// one with a similar address.
 const OVN_MONITOR: &str = "ovn-lb-hm:distributed";
@@ -58,9 +58,7 @@ impl Client<'_> {
             Action::AttachSubnet(subnet) => {
                 collection.put(session, id, "/add_router_interface", &json!({"subnet_id": subnet})).await
             }
-            Action::DetachSubnet(subnet) => {
-                collection.put(session, id, "/remove_router_interface", &json!({"subnet_id": subnet})).await
-            }
+            Action::DetachSubnet(subnet) => self.detach_subnet(id, subnet).await,
             Action::SetGateway(network) => {
                 let body = json!({"router": {"external_gateway_info": {"network_id": network}}});
                 collection.put(session, id, "", &body).await
@@ -109,6 +107,23 @@ impl Client<'_> {
         }
     }
 
+    /// Neutron's refusal does not name the floating IPs that need the interface.
+    async fn detach_subnet(&self, router: &str, subnet: &str) -> Result<(), Error> {
+        let body = json!({"subnet_id": subnet});
+        let mut result =
+            Kind::Router.collection().put(self.session, router, "/remove_router_interface", &body).await;
+        if let Err(Error::Refused { status: 409, message, .. }) = &mut result {
+            let listed =
+                Collection::FLOATING_IPS.with(self.session, "router_id", router).await.unwrap_or_default();
+            let addresses = listed.iter().filter_map(|found| found["floating_ip_address"].as_str());
+            let addresses = Vec::from_iter(addresses.take(MAX_NAMED));
+            if !addresses.is_empty() {
+                message.insert_str(0, &format!("Floating IPs in the way: {}. ", addresses.join(", ")));
+            }
+        }
+        result
+    }
+
     async fn delete(&self, kind: Kind, id: &str) -> Result<(), Error> {
         if kind == Kind::Server {
             let removal = nova::delete_server(self.session, id).await?;
@@ -130,7 +145,7 @@ impl Client<'_> {
                 if port.name.is_empty() { port.id } else { format!("{} ({})", port.id, port.name) }
             };
             if !ports.is_empty() {
-                let names = Vec::from_iter(ports.into_iter().take(MAX_NAMED_PORTS).map(describe));
+                let names = Vec::from_iter(ports.into_iter().take(MAX_NAMED).map(describe));
                 message.push_str(&format!(" Ports in the way: {}.", names.join(", ")));
             }
         }
