@@ -520,8 +520,8 @@ def main(names: list[str]) -> None:
         if name in NEED_HAND_BUILT and not hand_built.versions():
             print(f"{name}: {hand_built.SKIP}", flush=True)
             continue
-        if STEPS[name] in terraform.STEPS and not terraform.PROVIDER.exists():
-            print(f"{name}: SKIPPED: the hand-built programs have no directory terraform", flush=True)
+        if STEPS[name] in terraform.STEPS and not (terraform.PROVIDER.exists() and terraform.AUTOSCALER.exists()):
+            print(f"{name}: SKIPPED: the hand-built programs lack terraform or cluster-autoscaler", flush=True)
             continue
         if name == "drift" and not KILLS:
             print(f"{name}: SKIPPED: the owner's open connection would outlast the rule", flush=True)

@@ -4,8 +4,11 @@ import json
 import shutil
 
 from cloud import HAND_BUILT, OPERATION_TIMEOUT_S, ROOT, WORK, Cluster, Tenant, eventually, run
+from hand_built import REGISTRY
+from workloads import pod, start
 
 PROVIDER = HAND_BUILT / "terraform"
+AUTOSCALER = HAND_BUILT / "programs/cluster-autoscaler"
 DIRECTORY = WORK / "terraform"
 demo = Tenant("demo")
 own, merged = Cluster(demo, "own"), Cluster(demo, "merged")
@@ -21,7 +24,7 @@ def assert_empty_plan() -> None:
 
 
 def apply(template: str, workers: int) -> None:
-    (DIRECTORY / "terraform.tfvars.json").write_text(json.dumps({"template": template, "workers": workers}))
+    (DIRECTORY / "terraform.tfvars.json").write_text(json.dumps({"template": template, "workers": workers, "registry": REGISTRY}))
     terraform("apply", "-auto-approve")
     assert_empty_plan()
 
@@ -42,8 +45,12 @@ def terraform_resize() -> None:
 
 
 def terraform_autoscale() -> None:
-    """The autoscaler's increases are resizes like this one."""
-    own.change("cluster", "resize", "own", "1", "--nodegroup", "scaled")
+    """The autoscaler adds a node for a pod, which keeps it from removing that node."""
+    manifest = pod("job", None)
+    manifest["spec"]["nodeSelector"] = {"magnum.openstack.org/nodegroup": "scaled"}
+    start(own, manifest)
+    own.wait("UPDATE_COMPLETE")
+    assert demo.magnum("GET", "/clusters/own/nodegroups/scaled")["node_count"] == 1
     assert_empty_plan()
 
 

@@ -9,6 +9,7 @@ provider "openstack" { cloud = "demo" }
 
 variable "template" { type = string }
 variable "workers" { type = number }
+variable "registry" { type = string }
 
 locals {
   templates = {
@@ -26,6 +27,7 @@ resource "openstack_containerinfra_clustertemplate_v1" "all" {
   master_flavor       = "node"
   external_network_id = "public"
   floating_ip_enabled = true
+  insecure_registry   = var.registry
   labels              = each.value.labels
 }
 
@@ -34,7 +36,13 @@ resource "openstack_containerinfra_cluster_v1" "own" {
   name                = "own"
   cluster_template_id = openstack_containerinfra_clustertemplate_v1.all[var.template].id
   node_count          = var.workers
-  labels              = { etcd_volume_size = "1", auto_healing_enabled = "true", auto_healing_after = "45", kube_tag = "v1.34.0" }
+  labels = {
+    etcd_volume_size     = "1"
+    auto_healing_enabled = "true"
+    auto_healing_after   = "45"
+    auto_scaling_enabled = "true"
+    kube_tag             = "v1.34.0"
+  }
 }
 
 resource "openstack_containerinfra_cluster_v1" "merged" {
