@@ -139,6 +139,25 @@ impl Run {
         Ok(())
     }
 
+    /// Returns the site's count of changes, if an outage needs only repairs.
+    pub(crate) fn possible_stall(&self) -> Option<usize> {
+        let site = self.site.lock();
+        site.needs_only_repair().then_some(site.changes)
+    }
+
+    /// Invariant 8, for an operation that gives up before [`REPAIR`] has passed. `before` is the
+    /// [`Self::possible_stall`] at its request.
+    pub(crate) fn check_stall(&self, before: Option<usize>) -> Result<()> {
+        let reason = text(&self.cluster["status_reason"]);
+        let has_waited = reason.starts_with("timed out") && reason.contains("API is unavailable");
+        ensure!(
+            !has_waited || before.is_none() || before != self.stall_in_operation,
+            "invariant 8, an operation has waited for a repair that stood still: {}",
+            self.summary()
+        );
+        Ok(())
+    }
+
     /// Invariant 8, at each tick. An outage that has had other causes too is exempt, because the owner has
     /// backed off meanwhile.
     pub(crate) fn check_repair(&mut self) -> Result<()> {

@@ -63,6 +63,8 @@ pub(crate) struct Run {
     pub has_resynced: bool,
     /// The start of an outage, while only repairs have been needed to end it.
     pub repairable_since: Option<Instant>,
+    /// The result of `possible_stall` when the cluster was last seen in an operation.
+    pub stall_in_operation: Option<usize>,
     /// Whether the API worked at the last tick.
     pub api_has_worked: bool,
     declared: Declared,
@@ -121,6 +123,7 @@ impl Run {
             has_lost_ca: false,
             has_resynced: false,
             repairable_since: None,
+            stall_in_operation: None,
             api_has_worked: false,
             declared: Declared::default(),
             installation,
@@ -147,6 +150,7 @@ impl Run {
         let must_succeed = self.must_succeed(step.action);
         let must_keep_nodes = self.must_keep_nodes(step.action);
         let accepted = self.accepted;
+        let stall = self.possible_stall();
         let response = self.act(step.action, step.choice).await?;
         let protected = self.protected_nodes();
         if let Some(seconds) = step.interrupt_s {
@@ -155,6 +159,9 @@ impl Run {
             self.await_idle().await?;
             if must_succeed && self.accepted > accepted + 1 {
                 self.check_both_succeeded().await?;
+            }
+            if self.accepted > accepted {
+                self.check_stall(stall)?;
             }
             self.check_operation(must_succeed && self.accepted > accepted).await?;
             if must_keep_nodes {
@@ -382,6 +389,9 @@ impl Run {
         }
         self.cluster = self.member.get(CLUSTER).await?;
         self.has_failed |= text(&self.cluster["status"]).ends_with("FAILED");
+        if !self.is_idle() {
+            self.stall_in_operation = self.possible_stall();
+        }
         Ok(())
     }
 

@@ -268,16 +268,17 @@ pub(crate) fn planted(bugs: &[&str]) -> Result<()> {
         .run()
         .context("the head of the patch says how to update it")?;
     let build = [
-        "test",
+        "build",
         "--manifest-path",
         &format!("{copy}/Cargo.toml"),
         "--test",
         "*-it",
-        "--no-run",
+        "--bin",
+        "sequences",
         "--message-format=json-render-diagnostics",
     ];
     files::write(&messages, cargo::dev(&build)?.args(cargo::WITH_FAULTS).read_verbosely()?)?;
     let result = cmd!("{planted} {messages} {bugs...}").run();
-    // That build has replaced the member, which later steps run.
-    result.and(cargo::build(&["jeroboam"]))
+    // That build has replaced the member and the tester, which later steps run.
+    result.and(cargo::build(&["jeroboam", "sequences"]))
 }

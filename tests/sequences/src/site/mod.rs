@@ -75,6 +75,8 @@ pub(crate) struct Site {
     edits: Vec<Edit>,
     /// Whether the owner has read kubeadm's objects. It restores only those that it has seen.
     pub has_shown_objects: bool,
+    /// The calls so far that may have changed something.
+    pub changes: usize,
     kubernetes: Kubernetes,
     /// The API's address in the subnet, and its latest floating IP.
     endpoint: (String, String),
@@ -151,6 +153,7 @@ impl SharedSite {
             undeletable: "",
             edits: Vec::new(),
             has_shown_objects: false,
+            changes: 0,
             kubernetes,
             endpoint: Default::default(),
             connections: Default::default(),
@@ -182,6 +185,7 @@ impl Site {
     fn on_our_behalf<T>(&mut self, call: &str, effect: impl FnOnce(&mut Self) -> T) -> T {
         let state =
             |site: &Self| [site.api_works(), site.has_quorum(), site.has_data(), site.pool_has_user_member()];
+        self.changes += 1;
         let before = state(self);
         let guarded = self.guarded_resources();
         let result = effect(self);

@@ -1,7 +1,7 @@
 //! `planted`: plants known bugs one after the other and shows which check finds each.
 //!
-//! `planted MESSAGES [NAME…]`; MESSAGES is a file with what `cargo test --no-run --message-format=json` said
-//! of the test binaries, built with the feature `faults`. `make planted` does both. Each check runs once
+//! `planted MESSAGES [NAME…]`; MESSAGES is a file with what `cargo build --message-format=json` said of the test
+//! binaries and the sequence tester, built with the feature `faults`. `make planted` does both. Each check runs once
 //! without its bug and must pass, and once with it and must fail: a check that cannot fail is worth nothing.
 
 mod run;
@@ -83,7 +83,7 @@ fn show(rows: &[Row], found: &[Found]) {
         table.row(&[
             bug.name.to_owned(),
             bug.place.to_owned(),
-            format!("{} {}", check.package, check.test),
+            format!("{} {}", check.package(), check.subject()),
             (if found.sound { "passes" } else { "FAILS" }).to_owned(),
             (if found.caught { "caught" } else { "NOT caught" }).to_owned(),
             format!("{:.1}", found.took.as_secs_f64()),
@@ -91,6 +91,6 @@ fn show(rows: &[Row], found: &[Found]) {
     }
     println!("{table}");
     for ((bug, check), found) in rows.iter().zip(found) {
-        println!("{}, {}\n    {}: {}", bug.name, bug.what, check.test, found.words);
+        println!("{}, {}\n    {}: {}", bug.name, bug.what, check.subject(), found.words);
     }
 }

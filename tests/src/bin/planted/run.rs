@@ -14,20 +14,19 @@ use crate::table::{Bug, Check};
 /// How long one run may take.
 const LIMIT: Duration = Duration::from_secs(120);
 
-/// The integration test binary of each crate.
+/// The integration test binary of each crate, and the sequence tester.
 pub(crate) type Built = BTreeMap<String, PathBuf>;
 
-/// Reads the messages of `cargo test --no-run --message-format=json`.
+/// Reads the messages of `cargo build --message-format=json`.
 pub(crate) fn built(messages: &str) -> Built {
     let artifacts = messages.lines().filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok());
     artifacts
         .filter_map(|artifact| {
             let program = artifact["executable"].as_str()?;
             let package = Path::new(artifact["manifest_path"].as_str()?).parent()?.file_name()?.to_str()?;
-            artifact["target"]["name"]
-                .as_str()?
-                .ends_with("-it")
-                .then(|| (package.to_owned(), program.into()))
+            let target = artifact["target"]["name"].as_str()?;
+            let runs_checks = target.ends_with("-it") || target == "sequences";
+            runs_checks.then(|| (package.to_owned(), program.into()))
         })
         .collect()
 }
@@ -46,13 +45,13 @@ pub(crate) struct Found {
 
 /// Runs a check twice.
 pub(crate) fn check(built: &Built, bug: &Bug, check: Check) -> Found {
-    let Some(program) = built.get(check.package) else {
-        let words = format!("there is no test binary of {}", check.package);
+    let Some(program) = built.get(check.package()) else {
+        let words = format!("there is no test binary of {}", check.package());
         return Found { sound: false, caught: false, words, took: Duration::ZERO };
     };
-    let control = run(program, check.test, "");
+    let control = run(program, check, "");
     let began = Instant::now();
-    let planted = run(program, check.test, &format!("planted::{}=return", bug.name));
+    let planted = run(program, check, &format!("planted::{}=return", bug.name));
     let took = began.elapsed();
     let sound = matches!(&control, Ended::Passed);
     let (caught, words) = match (control, planted) {
@@ -72,16 +71,39 @@ enum Ended {
     Not(String),
 }
 
-fn run(program: &Path, test: &str, faults: &str) -> Ended {
+fn run(program: &Path, check: Check, faults: &str) -> Ended {
     let mut command = Command::new(program);
-    command.args(["--exact", test, "--nocapture"]).env("JEROBOAM_FAULTS", faults).env("RUST_BACKTRACE", "0");
-    match output(&mut command) {
-        Err(reason) => Ended::Not(reason),
-        Ok(text) if text.contains("test result: ok. 1 passed") => Ended::Passed,
-        Ok(text) if text.contains("test result: FAILED. 0 passed; 1 failed") => {
-            Ended::Failed(complaint(&text))
+    command.env("JEROBOAM_FAULTS", faults).env("RUST_BACKTRACE", "0");
+    let ended = match check {
+        Check::Test { name, .. } => {
+            output(command.args(["--exact", name, "--nocapture"])).map(|text| end_of_test(name, &text))
         }
-        Ok(text) => Ended::Not(format!("{test} did not run: {}", text.lines().last().unwrap_or_default())),
+        Check::Sequence { invariant, text } => {
+            output(command.args(["replay", text])).map(|course| end_of_replay(invariant, &course))
+        }
+    };
+    ended.unwrap_or_else(Ended::Not)
+}
+
+fn end_of_test(name: &str, text: &str) -> Ended {
+    if text.contains("test result: ok. 1 passed") {
+        Ended::Passed
+    } else if text.contains("test result: FAILED. 0 passed; 1 failed") {
+        Ended::Failed(complaint(text))
+    } else {
+        Ended::Not(format!("{name} did not run: {}", text.lines().last().unwrap_or_default()))
+    }
+}
+
+/// A failure of another invariant says nothing about this one.
+fn end_of_replay(invariant: u8, course: &str) -> Ended {
+    let last = course.lines().last().unwrap_or_default();
+    match last.strip_prefix("FAILED: ") {
+        None if last == "PASSED" => Ended::Passed,
+        Some(failure) if failure.starts_with(&format!("invariant {invariant},")) => {
+            Ended::Failed(format!("{failure:.160}"))
+        }
+        _ => Ended::Not(format!("the replay ended otherwise: {last:.160}")),
     }
 }
 
@@ -131,6 +153,14 @@ mod tests {
         let found = built(messages);
         assert_eq!(found.len(), 1);
         assert_eq!(found["model"], PathBuf::from("/t/it-1"));
+    }
+
+    #[test]
+    fn only_the_named_invariant_catches_a_bug() {
+        assert!(matches!(end_of_replay(1, "a\nFAILED: invariant 1, b"), Ended::Failed(_)));
+        assert!(matches!(end_of_replay(1, "a\nFAILED: invariant 10, b"), Ended::Not(_)));
+        assert!(matches!(end_of_replay(1, "a\nPASSED"), Ended::Passed));
+        assert!(matches!(end_of_replay(1, ""), Ended::Not(_)));
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! The bugs of `tests/planted-bugs.patch`, and the checks that must catch them.
 //!
 //! Each check is the cheapest one that sees the bug's effect: on the state (`model`), on the log and the
-//! backend (`conductor`), on a backend over HTTP (`drivers`), or on clients (`api`).
+//! backend (`conductor`), on a backend over HTTP (`drivers`), or on clients (`api`). The bugs `i1` to
+//! `i10` violate the invariants of those numbers in `tests/sequences`.
 
 /// One planted bug.
 pub(crate) struct Bug {
@@ -15,25 +16,61 @@ pub(crate) struct Bug {
     pub(crate) checks: &'static [Check],
 }
 
-/// A named test.
+/// A check that passes without a bug, and fails with it.
 #[derive(Clone, Copy)]
-pub(crate) struct Check {
-    /// Its crate.
-    pub(crate) package: &'static str,
-    /// Its name with its modules.
-    pub(crate) test: &'static str,
+pub(crate) enum Check {
+    /// An integration test.
+    Test {
+        /// Its crate.
+        package: &'static str,
+        /// Its name with its modules.
+        name: &'static str,
+    },
+    /// A replay by the sequence tester.
+    Sequence {
+        /// The invariant that must fail.
+        invariant: u8,
+        /// The shape and the steps.
+        text: &'static str,
+    },
 }
 
-const fn model(test: &'static str) -> Check {
-    Check { package: "model", test }
+impl Check {
+    /// The crate whose program runs it.
+    pub(crate) const fn package(self) -> &'static str {
+        match self {
+            Self::Test { package, .. } => package,
+            Self::Sequence { .. } => "sequences",
+        }
+    }
+
+    /// What that program runs.
+    pub(crate) const fn subject(self) -> &'static str {
+        match self {
+            Self::Test { name, .. } => name,
+            Self::Sequence { text, .. } => text,
+        }
+    }
 }
 
-const fn conducting(test: &'static str) -> Check {
-    Check { package: "conductor", test }
+const fn test(package: &'static str, name: &'static str) -> Check {
+    Check::Test { package, name }
+}
+
+const fn model(name: &'static str) -> Check {
+    test("model", name)
+}
+
+const fn conducting(name: &'static str) -> Check {
+    test("conductor", name)
+}
+
+const fn sequence(invariant: u8, text: &'static str) -> Check {
+    Check::Sequence { invariant, text }
 }
 
 /// All planted bugs.
-pub(crate) const BUGS: [Bug; 11] = [
+pub(crate) const BUGS: [Bug; 21] = [
     Bug {
         name: "m5",
         what: "a forwarded write has no deduplication key",
@@ -80,7 +117,7 @@ pub(crate) const BUGS: [Bug; 11] = [
         name: "m9",
         what: "a resumed step creates a duplicate instead of adopting the resource",
         place: "drivers/engines/src/docker/containers.rs",
-        checks: &[Check { package: "drivers", test: "adopting::lost_create_is_adopted_by_the_next_owner" }],
+        checks: &[test("drivers", "adopting::lost_create_is_adopted_by_the_next_owner")],
     },
     Bug {
         name: "m10",
@@ -100,7 +137,7 @@ pub(crate) const BUGS: [Bug; 11] = [
         place: "model/src/cluster/create.rs",
         checks: &[
             model("quota::quota_is_never_exceeded_and_deletion_frees_it"),
-            Check { package: "api", test: "clusters::concurrent_creates_fill_the_quota_exactly" },
+            test("api", "clusters::concurrent_creates_fill_the_quota_exactly"),
         ],
     },
     Bug {
@@ -114,6 +151,66 @@ pub(crate) const BUGS: [Bug; 11] = [
         what: "a lease is counted from the response instead of the request",
         place: "conductor/src/ownership/renew.rs",
         checks: &[conducting("fencing::lease_runs_from_the_request_despite_a_late_response")],
+    },
+    Bug {
+        name: "i1",
+        what: "a removed master stays a member of etcd",
+        place: "drivers/openstack/src/masters/remove.rs",
+        checks: &[sequence(1, "three: master-count")],
+    },
+    Bug {
+        name: "i2",
+        what: "the first listener of a load balancer is taken for the API's",
+        place: "drivers/openstack/infrastructure/src/client/listener.rs",
+        checks: &[sequence(2, "three: add-pool-member/3; upgrade")],
+    },
+    Bug {
+        name: "i3",
+        what: "an operation waits for resources that it does not need",
+        place: "drivers/openstack/src/records/passes.rs",
+        checks: &[sequence(3, "three: refuse-deletions; replace-worker")],
+    },
+    Bug {
+        name: "i4",
+        what: "a cluster's deletion ends before its resources are gone",
+        place: "drivers/openstack/src/operations/delete.rs",
+        checks: &[sequence(4, "one: grow")],
+    },
+    Bug {
+        name: "i5",
+        what: "a cluster without DNS is reported as healthy",
+        place: "drivers/engines/src/kubernetes/system.rs",
+        checks: &[sequence(5, "one: dns-down")],
+    },
+    Bug {
+        name: "i6",
+        what: "the members overlook that Cluster API has resumed",
+        place: "drivers/openstack/src/kubernetes/control.rs",
+        checks: &[sequence(6, "adopted: manage; controllers-resume; grow")],
+    },
+    Bug {
+        name: "i7",
+        what: "a node counts as booted before it has run a pod",
+        place: "drivers/cloud/src/kubeadm.rs",
+        checks: &[sequence(7, "three: podless; node-labels")],
+    },
+    Bug {
+        name: "i8",
+        what: "an operation keeps out the repairs that it waits for",
+        place: "conductor/src/cluster/care.rs",
+        checks: &[sequence(8, "three: delete-balancer+16; shrink")],
+    },
+    Bug {
+        name: "i9",
+        what: "an upgrade adds the template's labels to those of the user",
+        place: "model/src/cluster/own_labels.rs",
+        checks: &[sequence(9, "three: upgrade")],
+    },
+    Bug {
+        name: "i10",
+        what: "the cloud is not asked why the API is silent",
+        place: "drivers/openstack/src/upkeep/health.rs",
+        checks: &[sequence(10, "one: edit-server")],
     },
 ];
 
