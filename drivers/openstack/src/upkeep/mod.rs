@@ -156,6 +156,10 @@ async fn cure_etcd_without_cloud(owned: &mut OwnedCluster<'_>) -> Result<(), Err
     if !head.initialized || audit::is_frozen(owned) || audit::is_suspect(head, owned.desired, owned.epoch) {
         return Ok(());
     }
+    // The search also fails for a former owner.
+    if !owned.desired.ledger.store()?.is_current(owned.desired.id, owned.epoch).await {
+        return Ok(());
+    }
     let api = owned.api().await?;
     etcd_space::cure_if_full(owned, &api).await?;
     owned.save().await
