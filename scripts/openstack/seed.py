@@ -69,6 +69,8 @@ class Keystone:
         further = {key: value for key, value in further.items() if value is not None}
         query = f"name={name}" + (f"&domain_id={further['domain_id']}" if "domain_id" in further else "")
         found = must("GET", f"{KEYSTONE}/{kind}s?{query}", token=self.token)[f"{kind}s"]
+        if not found and kind == "role":
+            found = must("GET", f"{KEYSTONE}/roles?name={name.capitalize()}", token=self.token)["roles"]
         if found:
             return found[0]["id"]
         return self.make(kind, {"name": name, **further})
@@ -91,7 +93,7 @@ class Keystone:
             self.reaches(service, f"http://{HOST}:{port}{path}")
 
     def reaches(self, service, url):
-        there = must("GET", f"{KEYSTONE}/endpoints?service_id={service}", token=self.token)["endpoints"]
+        there = must("GET", f"{KEYSTONE}/endpoints?service_id={service}&region_id={REGION}", token=self.token)["endpoints"]
         there = {endpoint["interface"]: endpoint for endpoint in there}
         for interface in ("public", "internal", "admin"):
             if interface not in there:

@@ -1,6 +1,7 @@
 """Serves one WSGI application on loopback.
 
 usage: wsgi.py MODULE:NAME PORT [arguments that the application looks for]
+       wsgi.py MODULE:FUNCTION() PORT [the same]
        wsgi.py paste:FILE PORT
 """
 
@@ -17,6 +18,8 @@ if module == "paste":
     from paste import deploy
 
     application = deploy.loadapp(f"config:{name}")
+elif name.endswith("()"):
+    application = getattr(importlib.import_module(module), name[:-2])()
 else:
     application = getattr(importlib.import_module(module), name)
 serve(application, listen=f"127.0.0.1:{port}", threads=int(os.environ.get("WSGI_THREADS", "8")))

@@ -108,6 +108,8 @@ const TASKS: &[Task] = &[
         needs: &[Compilers], run: |_| integrations::kubeadm() },
     Task { usage: "test-setup [STEP…]", duration: "25 min", summary: "the tutorial, the Ansible role and doctor's trial on the test cloud; steps use a running one",
         needs: &[Compilers, DPKG], run: integrations::setup },
+    Task { usage: "test-other-cloud strict|older [STEP…]", duration: "25 min", summary: "the tutorial with add-ons on the strict or the older test cloud; steps use a running one",
+        needs: &[Compilers, DPKG], run: integrations::other_cloud },
     Task { usage: "test-openstack [OPTION…]", duration: "3 h", summary: "drivers and members on a real OpenStack; then clusters on the test cloud",
         needs: &[Compilers, TOOLS], run: integrations::openstack },
     Task { usage: "conformance [tempest] [opentofu] [horizon] | --record-magnum | --install", duration: "5 min", summary: "Magnum's tempest plugin, OpenTofu and Horizon",

@@ -11,7 +11,7 @@ from .host import NAMESPACES
 from .state import State, connect
 
 POLL = 0.5
-NEUTRON = {"service_type": "network"}
+NEUTRON = {"service_type": "network", "region_name": api.REGION}
 # A real amphora answers for the VIP from a port of its own, whose security group follows the listeners. Here the VIP's port is plugged.
 PLUGGED = {"admin_state_up": True, "port_security_enabled": False, "security_groups": [], "binding:host_id": "chassis"}
 

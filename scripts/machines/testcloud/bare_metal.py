@@ -11,7 +11,7 @@ RESOURCES = {"CUSTOM_METAL": "1", "VCPU": "0", "MEMORY_MB": "0", "DISK_GB": "0"}
 
 
 def enroll() -> None:
-    cloud = Connection(session=api.admin())
+    cloud = Connection(session=api.admin(), region_name=api.REGION)
     flavor = cloud.compute.find_flavor(NAME) or cloud.compute.create_flavor(name=NAME, ram=2048, vcpus=2, disk=10)
     cloud.compute.create_flavor_extra_specs(flavor, {f"resources:{name}": amount for name, amount in RESOURCES.items()})
     node = add_machine(cloud)

@@ -1,9 +1,9 @@
 """Adds what the test cloud has beyond the loopback one: reachable catalog entries, images, flavors, zones, networks. Safe to run again."""
 
 import os
-from typing import Any
 
-from . import api, bare_metal
+from . import bare_metal
+from .api import REGION, call, find
 from .host import HOME, OUTSIDE, wait
 
 # Oldest first.
@@ -32,21 +32,15 @@ if os.environ.get("TEST_CLOUD_ZONES") == "1":
     ZONES |= {"zone-b": {"host-b"}, "zone-c": {"host-c"}}
 if LIBVIRT:
     ZONES["virtual"] = {"libvirt"}
-cloud = api.admin()
-
-
-def call(method: str, service: str, path: str, **options: Any) -> Any:
-    where = {"service_type": service, "interface": "internal"}
-    answer = cloud.request(path, method, endpoint_filter=where, **options)
-    return answer.json() if answer.content else None
 
 
 def set_endpoint(kind: str, name: str, url: str) -> None:
     found = call("GET", "identity", f"/services?type={kind}")["services"]
     service = found[0] if found else call("POST", "identity", "/services", json={"service": {"type": kind, "name": name}})["service"]
-    present = {entry["interface"]: entry["id"] for entry in call("GET", "identity", f"/endpoints?service_id={service['id']}")["endpoints"]}
+    endpoints = call("GET", "identity", f"/endpoints?service_id={service['id']}&region_id={REGION}")["endpoints"]
+    present = {entry["interface"]: entry["id"] for entry in endpoints}
     for interface in ("public", "internal"):
-        endpoint = {"endpoint": {"service_id": service["id"], "interface": interface, "region_id": "here", "url": url}}
+        endpoint = {"endpoint": {"service_id": service["id"], "interface": interface, "region_id": REGION, "url": url}}
         if interface in present:
             call("PATCH", "identity", f"/endpoints/{present[interface]}", json=endpoint)
         else:
@@ -119,10 +113,6 @@ def add_provider_network() -> None:
 
 def let_members_into_tenants() -> None:
     """The Heat driver's user, which `tenant_projects` needs in every tenant's project."""
-
-    def find(kind: str, name: str) -> str | None:
-        return next((entry["id"] for entry in call("GET", "identity", f"/{kind}s?name={name}")[f"{kind}s"]), None)
-
     user = {"name": "jeroboam", "domain_id": "default", "password": os.environ["JEROBOAM_TEST_KEYSTONE_PASSWORD"]}
     user_id = find("user", "jeroboam") or call("POST", "identity", "/users", json={"user": user})["user"]["id"]
     grants = [(project, role) for project in ("demo", "other") for role in ("member", "load-balancer_member")]

@@ -52,9 +52,10 @@ pub(super) fn choose() -> Result<()> {
 fn check(directory: &str) -> Result<()> {
     let versions = versions(directory)?;
     if versions.is_empty() {
-        let has_other =
-            ["mesos", "terraform"].iter().any(|name| files::exists(&format!("{directory}/{name}")));
-        ensure!(has_other, "it has no directory kubernetes/vX.Y.Z, mesos or terraform");
+        let has_other = ["programs", "mesos", "terraform"]
+            .iter()
+            .any(|name| files::exists(&format!("{directory}/{name}")));
+        ensure!(has_other, "it has no directory kubernetes/vX.Y.Z, programs, mesos or terraform");
         return Ok(());
     }
     let mut paths = RUNTIME.map(|name| format!("runtime/{name}")).to_vec();
@@ -111,8 +112,10 @@ mod tests {
         let (_directory, path) = files::temporary().unwrap();
         assert_eq!(
             check(&path).unwrap_err().to_string(),
-            "it has no directory kubernetes/vX.Y.Z, mesos or terraform"
+            "it has no directory kubernetes/vX.Y.Z, programs, mesos or terraform"
         );
+        files::create_directories(&path, &["charts", "programs"]).unwrap();
+        check(&path).unwrap();
         files::create_directories(&path, &["kubernetes/v1.35.10", "kubernetes/v1.35.9"]).unwrap();
         assert_eq!(versions(&path).unwrap(), ["1.35.9", "1.35.10"]);
         assert_eq!(check(&path).unwrap_err().to_string(), "it has no runtime/containerd");

@@ -13,10 +13,12 @@ pub(crate) mod kind_image;
 mod libvirt;
 mod magnum;
 pub(crate) mod namespace;
+mod older;
 mod options;
 mod ovn;
 mod preload;
 pub(crate) mod programs;
+mod strict;
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -29,13 +31,13 @@ use crate::{
     services::{
         keystone::{Keystone, PASSWORD},
         openstack::{self, OpenStack, Process, Profile},
+        release::Release,
     },
     tasks::Usage,
 };
 
 const OUTSIDE: &str = "203.0.113.1";
 const API_PORTS: [u16; 3] = [9521, 9531, 9541];
-const SERVICES: &[&str] = &["neutron", "cinder", "heat", "glance", "nova", "octavia"];
 const CLIENT: &[&str] =
     &["python-openstackclient", "python-magnumclient==4.11.0", "python-heatclient", "python-octaviaclient"];
 
@@ -63,6 +65,17 @@ fn run_directory() -> String {
     cache("machines/run")
 }
 
+fn release() -> Release {
+    if options::OLDER.is_on() { Release::Older } else { Release::Current }
+}
+
+fn services() -> &'static [&'static str] {
+    match release() {
+        Release::Current => &["neutron", "cinder", "heat", "glance", "nova", "octavia"],
+        Release::Older => &["neutron", "cinder", "glance", "nova", "octavia"],
+    }
+}
+
 /// For tests and the `openstack` client.
 fn variables() -> Variables {
     let home = cache("machines");
@@ -87,7 +100,17 @@ fn profile() -> Profile {
         processes: [PROCESSES, ovn::PROCESSES, magnum::PROCESSES].concat(),
         variables: [ovn::variables(), magnum::variables()].concat(),
     };
-    let mut python_path = vec![checkout("scripts/machines"), ovn::programs::python_packages()];
+    let mut python_path = vec![checkout("scripts/machines")];
+    match release() {
+        Release::Current => python_path.push(ovn::programs::python_packages()),
+        Release::Older => {
+            profile.templates.push("test-cloud-older");
+            profile.processes.extend(older::PROCESSES);
+        }
+    }
+    if options::STRICT.is_on() {
+        profile.templates.push("test-cloud-strict");
+    }
     if options::ZONES.is_on() {
         profile.templates.push("test-cloud-zones");
         profile.processes.extend(ZONE_PROCESSES);
@@ -117,7 +140,7 @@ fn cloud() -> OpenStack {
     OpenStack {
         run: format!("{run}/openstack/run"),
         first_port: 15510,
-        keystone: Keystone { run: format!("{run}/keystone/run"), port: 15035 },
+        keystone: Keystone { run: format!("{run}/keystone/run"), port: 15035, release: release() },
         profile,
     }
 }
@@ -133,6 +156,7 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
     if matches!(arguments, ["install" | "up" | "start"]) {
         options::check()?;
     }
+    ensure!(arguments != ["magnum"] || release() == Release::Current, "the older test cloud has no Magnum");
     let run = run_directory();
     let xtask = command::xtask();
     let caller = files::argument(".");
@@ -148,7 +172,7 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
             &caller,
         )?
         .exec(),
-        ["start" | "lose" | "restart" | "members" | "magnum" | "remove-servers", ..]
+        ["start" | "lose" | "restart" | "members" | "magnum" | "pass-days" | "remove-servers", ..]
             if !namespace::is_inside() =>
         {
             if arguments == ["magnum"] {
@@ -173,8 +197,9 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
                 );
                 cloud().daemon(name).kill()?;
             }
-            cloud().up(SERVICES).map(|cleanup| cleanup.cancel())
+            cloud().up(services()).map(|cleanup| cleanup.cancel())
         }
+        ["pass-days", days] => strict::pass_days(&cloud(), days),
         ["magnum"] => cluster_api::start().and_then(|()| magnum::start(&cloud())),
         ["members"] => start_members(None),
         ["members", binary] => start_members(Some(&files::argument(binary))),
@@ -196,8 +221,11 @@ fn install() -> Result<()> {
         "systemd",
         "faketime",
     ])?;
-    let venv = openstack::install()?;
-    ovn::programs::install(&venv)?;
+    let venv = openstack::install(release())?;
+    ovn::programs::install()?;
+    if release() == Release::Current {
+        ovn::programs::install_python(&venv)?;
+    }
     if options::LIBVIRT.is_on() {
         libvirt::install(&venv)?;
     }
@@ -227,21 +255,20 @@ fn install() -> Result<()> {
 
 fn start() -> Result<()> {
     let run = run_directory();
-    let login = |name: &str| {
+    let login = |name: &str, key: &str, domain: &str| {
         let auth = json!({
             "auth_url": format!("http://{OUTSIDE}:15035/v3"),
             "username": name,
             "password": PASSWORD,
             "project_name": name,
-            "user_domain_id": "default",
-            "project_domain_id": "default",
+            format!("user_domain_{key}"): domain,
+            format!("project_domain_{key}"): domain,
         });
         (name.to_owned(), json!({"region_name": "here", "auth": auth}))
     };
-    files::write(
-        &format!("{run}/clouds.yaml"),
-        json!({"clouds": Value::from_iter(["demo", "other", "admin"].map(login))}).to_string(),
-    )?;
+    let usual = ["demo", "other", "admin"].map(|name| login(name, "id", "default"));
+    let logins = usual.into_iter().chain(options::STRICT.is_on().then(|| login("student", "name", "campus")));
+    files::write(&format!("{run}/clouds.yaml"), json!({"clouds": Value::from_iter(logins)}).to_string())?;
     Daemon::new(&run, "files")
         .start(cmd!("python3 -m http.server --bind {OUTSIDE} --directory {run}/files 8080"))?;
     ovn::start()?;
@@ -251,12 +278,13 @@ fn start() -> Result<()> {
     if options::IRONIC.is_on() {
         ironic::create_database()?;
     }
-    cloud().up(SERVICES)?.cancel();
+    cloud().up(services())?.cancel();
     if options::IRONIC.is_on() {
         cloud().daemon("ironic").wait_for_http(&format!("http://127.0.0.1:{}/", ironic::PORT))?;
     }
     cloud().daemon("nova-metadata").wait_for_http("http://127.0.0.1:15530/")?;
-    cloud().command("${bin}/python -m testcloud.seed")?.run()
+    cloud().command("${bin}/python -m testcloud.seed")?.run()?;
+    if options::STRICT.is_on() { strict::tighten(&cloud()) } else { Ok(()) }
 }
 
 fn down() -> Result<()> {

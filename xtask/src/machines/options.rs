@@ -13,7 +13,9 @@ pub(super) struct Choice {
 pub(super) const ZONES: Choice = Choice { variable: "TEST_CLOUD_ZONES" };
 pub(super) const LIBVIRT: Choice = Choice { variable: "TEST_CLOUD_LIBVIRT" };
 pub(super) const IRONIC: Choice = Choice { variable: "TEST_CLOUD_IRONIC" };
-const ALL: [Choice; 3] = [ZONES, LIBVIRT, IRONIC];
+pub(super) const STRICT: Choice = Choice { variable: "TEST_CLOUD_STRICT" };
+pub(super) const OLDER: Choice = Choice { variable: "TEST_CLOUD_OLDER" };
+const ALL: [Choice; 5] = [ZONES, LIBVIRT, IRONIC, STRICT, OLDER];
 
 impl Choice {
     fn file(&self) -> String {
@@ -32,7 +34,7 @@ impl Choice {
     }
 }
 
-/// Refuses an unknown value, and one that the running cloud does not have.
+/// Refuses an unknown value, one that the running cloud does not have, and choices that do not combine.
 pub(super) fn check() -> Result<()> {
     for choice in ALL {
         let variable = choice.variable;
@@ -45,6 +47,14 @@ pub(super) fn check() -> Result<()> {
             ),
             None => {}
         }
+    }
+    for other in [LIBVIRT, IRONIC, STRICT] {
+        ensure!(
+            !(OLDER.is_on() && other.is_on()),
+            "{}=1 needs the current OpenStack release; unset it or {}",
+            other.variable,
+            OLDER.variable
+        );
     }
     Ok(())
 }

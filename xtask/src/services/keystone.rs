@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 
+use super::release::{self, Release};
 use crate::{
     command::Variables,
     daemon::{self, Daemon},
@@ -17,17 +18,22 @@ pub(crate) const PASSWORD: &str = "only-for-tests";
 pub(crate) struct Keystone {
     pub run: String,
     pub port: u16,
+    pub release: Release,
 }
 
-pub(crate) fn install() -> Result<String> {
+pub(crate) fn install(release: Release) -> Result<String> {
     install::debian(&["curl"])?;
-    install::python("keystone/venv-30.0.0", &["keystone==30.0.0", "waitress"])
+    match release {
+        Release::Current => install::python("keystone/venv-30.0.0", &["keystone==30.0.0", "waitress"]),
+        Release::Older => release::install_older(),
+    }
 }
 
 impl Keystone {
     /// The one that most tests share.
     pub(crate) fn shared() -> Result<Self> {
-        Ok(Self { run: cache("keystone/run"), port: files::port_variable("JEROBOAM_KEYSTONE_PORT", 15035)? })
+        let port = files::port_variable("JEROBOAM_KEYSTONE_PORT", 15035)?;
+        Ok(Self { run: cache("keystone/run"), port, release: Release::Current })
     }
 
     pub(crate) fn url(&self) -> String {
@@ -36,6 +42,10 @@ impl Keystone {
 
     pub(crate) fn variables(&self) -> Variables {
         vec![("JEROBOAM_TEST_KEYSTONE", self.url()), ("JEROBOAM_TEST_KEYSTONE_PASSWORD", PASSWORD.to_owned())]
+    }
+
+    pub(crate) fn config(&self) -> String {
+        format!("{}/keystone.conf", self.run)
     }
 
     fn daemon(&self) -> Daemon {
@@ -50,7 +60,7 @@ impl Keystone {
         if self.runs() {
             return Ok(Cleanup::default());
         }
-        let venv = install()?;
+        let venv = install(self.release)?;
         let run = &self.run;
         let url = self.url();
         let this = self.clone();
@@ -61,7 +71,7 @@ impl Keystone {
         let cleanup = Cleanup::new(move || this.daemon().stop());
         files::clear(run)?;
         files::create_directories(run, &["tokens", "credentials"])?;
-        let config = format!("{run}/keystone.conf");
+        let config = self.config();
         files::write(&config, files::template("keystone.conf", &[("run", run)])?)?;
         let user = cmd!("id -un").read()?;
         let group = cmd!("id -gn").read()?;
@@ -77,15 +87,31 @@ impl Keystone {
             .args(["bootstrap"])
             .args(options.map(|(name, value)| format!("--bootstrap-{name}={value}")))
             .quietly()?;
-        // One request at a time, because SQLite locks out a second writer.
-        let wsgi = checkout("scripts/openstack/wsgi.py");
-        let port = self.port.to_string();
-        let server = cmd!("{venv}/bin/python -W ignore {wsgi} keystone.wsgi.api:application {port}")
-            .env("WSGI_THREADS", "1");
-        self.daemon()
-            .start(server.env("OS_KEYSTONE_CONFIG_DIR", run).env("OS_KEYSTONE_CONFIG_FILES", &config))?
-            .wait_for_http(&url)?;
+        self.serve()?;
         Ok(cleanup)
+    }
+
+    fn serve(&self) -> Result<()> {
+        let venv = install(self.release)?;
+        let wsgi = checkout("scripts/openstack/wsgi.py");
+        let application = match self.release {
+            Release::Current => "keystone.wsgi.api:application",
+            Release::Older => "keystone.server.wsgi:initialize_public_application()",
+        };
+        let port = self.port.to_string();
+        // One request at a time, because SQLite locks out a second writer.
+        let server = cmd!("{venv}/bin/python -W ignore {wsgi} {application} {port}")
+            .env("WSGI_THREADS", "1")
+            .env("OS_KEYSTONE_CONFIG_DIR", &self.run)
+            .env("OS_KEYSTONE_CONFIG_FILES", &self.config());
+        self.daemon().start(server)?.wait_for_http(&self.url())
+    }
+
+    /// Keeps the data, and makes a change while the server is stopped.
+    pub(crate) fn restart(&self, change: impl FnOnce() -> Result<()>) -> Result<()> {
+        self.daemon().stop()?;
+        let changed = change();
+        self.serve().and(changed)
     }
 
     pub(crate) fn down(&self) -> Result<()> {

@@ -7,3 +7,4 @@ pub(crate) mod docker;
 pub(crate) mod keystone;
 pub(crate) mod kubernetes;
 pub(crate) mod openstack;
+pub(crate) mod release;

@@ -13,8 +13,10 @@ use crate::{
         keystone::Keystone,
         kubernetes::Kubernetes,
         openstack::{OpenStack, USUAL},
+        release::Release,
     },
     steps::Steps,
+    tasks::Usage,
     wait::Cleanup,
 };
 
@@ -82,6 +84,7 @@ pub(crate) fn import_magnum() -> Result<()> {
     let keystone = Keystone {
         run: cache("import/keystone"),
         port: files::port_variable("JEROBOAM_IMPORT_PORT", 15590)?,
+        release: Release::Current,
     };
     keystone.down()?;
     let _keystone = keystone.up()?;
@@ -223,6 +226,33 @@ pub(crate) fn setup(steps: &[&str]) -> Result<()> {
     on_test_cloud(
         &[&["in", "env"], &variables[..], &["python", "tests/machines/first_cluster.py"], steps].concat(),
     )
+}
+
+/// The tutorial and more on the strict or the older test cloud. Without steps, it runs all on a new one.
+pub(crate) fn other_cloud(arguments: &[&str]) -> Result<()> {
+    let (option, steps) = match arguments {
+        ["strict", steps @ ..] => ("TEST_CLOUD_STRICT", steps),
+        ["older", steps @ ..] => ("TEST_CLOUD_OLDER", steps),
+        _ => return Err(Usage.into()),
+    };
+    if steps.is_empty() && variable("TEST_CLOUD_PROGRAMS").is_none() {
+        skip!("TEST_CLOUD_PROGRAMS named no directory with the cloud controller and Cinder CSI");
+    }
+    install::debian(&["ansible-core"])?;
+    if variable("JEROBOAM_BINARY").is_none() {
+        cargo::build(&["jeroboam"])?;
+    }
+    let member = cargo::member();
+    let mut variables = vec!["TEST_CLOUD_DRIVER=openstack".to_owned(), format!("JEROBOAM_BINARY={member}")];
+    if steps.is_empty() || steps.contains(&"tutorial") {
+        let packages = cache("machines/packages");
+        files::clear(&packages)?;
+        variables.push(format!("JEROBOAM_PACKAGE={}", package::pack_deb(&member, &packages)?));
+    }
+    let _cloud = if steps.is_empty() { cloud_up(&[(option, "1".to_owned())])? } else { Cleanup::default() };
+    let variables = Vec::from_iter(variables.iter().map(String::as_str));
+    let script = ["python", "tests/machines/other_clouds.py"];
+    on_test_cloud(&[&["in", "env"], &variables[..], &script, arguments].concat())
 }
 
 fn on_test_cloud(arguments: &[&str]) -> Result<()> {

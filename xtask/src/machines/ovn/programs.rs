@@ -35,10 +35,9 @@ pub(crate) fn python_packages() -> String {
     cache("machines/programs/ovn-python")
 }
 
-pub(crate) fn install(venv: &str) -> Result<()> {
+pub(crate) fn install() -> Result<()> {
     install::debian(&["ethtool"])?;
     let root = root();
-    let packages = python_packages();
     // With no package counted as installed, apt also fetches the release's C library.
     let arguments = [
         "install",
@@ -49,8 +48,12 @@ pub(crate) fn install(venv: &str) -> Result<()> {
         "ovn-host",
     ];
     install::once(&root, RELEASE, || install::unpack(&root, RELEASE, &arguments))?;
-    write_launchers(&root)?;
-    install::python_beside(venv, &packages, PYTHON)
+    write_launchers(&root)
+}
+
+/// For the current release. The older one's environment has its own provider.
+pub(crate) fn install_python(venv: &str) -> Result<()> {
+    install::python_beside(venv, &python_packages(), PYTHON)
 }
 
 /// The programs need a newer C library than the machine may have, so they run through their own release's

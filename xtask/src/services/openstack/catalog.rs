@@ -35,6 +35,20 @@ pub(super) const PACKAGES: &[&str] = &[
     "python-heatclient",
 ];
 
+/// The service type of each API, by its user. An API that does not know its own refuses every application
+/// credential with access rules.
+pub(super) const SERVICE_TYPES: [(&str, &str); 9] = [
+    ("neutron", "network"),
+    ("cinder", "block-storage"),
+    ("heat", "orchestration"),
+    ("glance", "image"),
+    ("nova", "compute"),
+    ("placement", "placement"),
+    ("barbican", "key-manager"),
+    ("octavia", "load-balancer"),
+    ("magnum", "container-infra"),
+];
+
 /// The databases that the first start creates and keeps.
 pub(super) const DATABASES: &[&str] =
     &["neutron", "cinder", "heat", "glance", "placement", "nova_api", "nova", "nova_cell0", "octavia"];

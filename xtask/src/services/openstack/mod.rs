@@ -10,9 +10,12 @@ use std::net::TcpStream;
 
 use anyhow::{Context, Result, ensure};
 pub(crate) use catalog::Process;
-use catalog::{DATABASES, MARIA, PACKAGES, PORTS, PROCESSES, RABBIT, SCHEMA};
+use catalog::{DATABASES, MARIA, PACKAGES, PORTS, PROCESSES, RABBIT, SCHEMA, SERVICE_TYPES};
 
-use super::keystone::{self, Keystone, PASSWORD};
+use super::{
+    keystone::{self, Keystone, PASSWORD},
+    release::{self, Release},
+};
 use crate::{
     command::{Command, Variables},
     daemon::Daemon,
@@ -31,7 +34,7 @@ pub(crate) struct Profile {
     /// option wins.
     pub templates: Vec<&'static str>,
     /// Replace the usual ones of their names, or start before the others of their service. An empty command
-    /// line starts nothing.
+    /// line starts nothing. The last of a name wins.
     pub processes: Vec<Process>,
     pub variables: Variables,
 }
@@ -45,15 +48,18 @@ pub(crate) struct OpenStack {
 }
 
 /// Returns the virtual environment.
-pub(crate) fn install() -> Result<String> {
+pub(crate) fn install(release: Release) -> Result<String> {
     install::debian(&["mariadb-server-core", "mariadb-client-core", "rabbitmq-server", "openssl"])?;
-    keystone::install()?;
-    install::python(VENV, PACKAGES)
+    keystone::install(release)?;
+    match release {
+        Release::Current => install::python(VENV, PACKAGES),
+        Release::Older => release::install_older(),
+    }
 }
 
 /// Adds Magnum to the virtual environment, which it returns.
 pub(crate) fn install_magnum() -> Result<String> {
-    let venv = install()?;
+    let venv = install(Release::Current)?;
     if !files::exists(&format!("{venv}/bin/magnum-db-manage")) {
         cmd!("{venv}/bin/pip install -q --disable-pip-version-check magnum==23.0.0").quietly()?;
     }
@@ -70,6 +76,15 @@ impl OpenStack {
             keystone: Keystone::shared()?,
             profile: Profile::default(),
         })
+    }
+
+    /// The other services have Keystone's release.
+    fn is_older(&self) -> bool {
+        self.keystone.release == Release::Older
+    }
+
+    fn venv(&self) -> String {
+        cache(if self.is_older() { release::OLDER_VENV } else { VENV })
     }
 
     pub(crate) fn port(&self, name: &str) -> Option<u16> {
@@ -104,8 +119,8 @@ impl OpenStack {
         Some(match name.split_once(':').unwrap_or((name, "")) {
             ("run", "") => self.run.clone(),
             ("etc", "") => format!("{}/etc", self.run),
-            ("venv", "") => cache(VENV),
-            ("bin", "") => format!("{}/bin", cache(VENV)),
+            ("venv", "") => self.venv(),
+            ("bin", "") => format!("{}/bin", self.venv()),
             ("helpers", "") => checkout("scripts/openstack"),
             ("user", "") => cmd!("id -un").read().ok()?,
             ("password", "") => PASSWORD.to_owned(),
@@ -117,9 +132,10 @@ impl OpenStack {
             }
             ("login", user) => login(user),
             ("authtoken", user) => {
+                let (_, kind) = SERVICE_TYPES.iter().find(|(known, _)| *known == user)?;
                 format!(
                     "[keystone_authtoken]\nwww_authenticate_uri = {url}\nservice_token_roles_required = \
-                     true\n{}",
+                     true\nservice_type = {kind}\n{}",
                     login(user)
                 )
             }
@@ -144,7 +160,7 @@ impl OpenStack {
         for name in services {
             ensure!(PROCESSES.iter().any(|(service, ..)| service == name), "there is no service {name}");
         }
-        install()?;
+        install(self.keystone.release)?;
         let mut cleanup = Cleanup::default();
         if !self.daemon("maria").runs() {
             self.down()?;
@@ -175,7 +191,7 @@ impl OpenStack {
 
     fn configure(&self) -> Result<()> {
         let etc = format!("{}/etc", self.run);
-        let venv = cache(VENV);
+        let venv = self.venv();
         let state = [
             "neutron",
             "cinder",
@@ -203,14 +219,16 @@ impl OpenStack {
             }
         }
         files::copy(&format!("{venv}/etc/nova/api-paste.ini"), &format!("{etc}/nova/"))?;
-        files::link(".", &format!("{etc}/barbican/.barbican"))?;
-        // As installed, Barbican asks for no token.
-        let paste = cmd!(
-            "sed '/^\\[composite:main\\]/,/^\\[/s#^/v1:.*#/v1: barbican-api-keystone#'
+        if !self.is_older() {
+            files::link(".", &format!("{etc}/barbican/.barbican"))?;
+            // As installed, Barbican asks for no token.
+            let paste = cmd!(
+                "sed '/^\\[composite:main\\]/,/^\\[/s#^/v1:.*#/v1: barbican-api-keystone#'
              {venv}/etc/barbican/barbican-api-paste.ini"
-        )
-        .read()?;
-        files::write(&format!("{etc}/barbican/paste.ini"), paste)?;
+            )
+            .read()?;
+            files::write(&format!("{etc}/barbican/paste.ini"), paste)?;
+        }
         cmd!(
             "openssl req -x509 -newkey rsa:2048 -nodes -days 3650 -subj /CN=tests
              -keyout {etc}/octavia/ca.key -out {etc}/octavia/ca.pem"
@@ -230,7 +248,8 @@ impl OpenStack {
     fn start_database(&self) -> Result<()> {
         let maria = self.daemon("maria");
         let run = &self.run;
-        let schema = cache(&format!("openstack/schema-1-{}.tar", self.first_port));
+        let version = if self.is_older() { "2024.1" } else { "1" };
+        let schema = cache(&format!("openstack/schema-{version}-{}.tar", self.first_port));
         let start = || maria.start(self.command(MARIA)?)?.wait(60, || self.sql("select 1").map(drop));
         if !files::exists(&schema) {
             say!("creating the databases (a minute or two)");
@@ -239,7 +258,8 @@ impl OpenStack {
             self.command(create)?.args(["--skip-test-db"]).quietly()?;
             start()?;
             DATABASES.iter().try_for_each(|name| self.create_database(name))?;
-            SCHEMA.iter().try_for_each(|line| self.command(line)?.quietly())?;
+            let mut lines = SCHEMA.iter().filter(|line| !(self.is_older() && line.contains("/heat-manage ")));
+            lines.try_for_each(|line| self.command(line)?.quietly())?;
             maria.stop()?;
             cmd!("tar -C {run} -cf {schema}.new maria").quietly()?;
             files::rename(&format!("{schema}.new"), &schema)?;
@@ -277,11 +297,10 @@ impl OpenStack {
         }
         let own = &self.profile.processes;
         let added = own.iter().filter(|(_, name, _)| PROCESSES.iter().all(|usual| usual.1 != *name));
-        let usual =
-            PROCESSES.iter().map(|usual| own.iter().find(|(_, name, _)| *name == usual.1).unwrap_or(usual));
-        for (_, name, line) in
-            added.chain(usual).filter(|process| process.0 == service && !process.2.is_empty())
-        {
+        let chosen = added
+            .chain(PROCESSES)
+            .map(|process| own.iter().rfind(|(_, name, _)| *name == process.1).unwrap_or(process));
+        for (_, name, line) in chosen.filter(|process| process.0 == service && !process.2.is_empty()) {
             let daemon = self.daemon(name);
             daemon.start(self.command(line)?)?;
             self.port(name)
