@@ -16,7 +16,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -95,18 +95,22 @@ def wipe(address: str) -> None:
     on_host(address, "dpkg --purge jeroboam; rm -rf /etc/jeroboam /var/lib/jeroboam*")
 
 
-def forget() -> None:
-    """Leaves a cloud like Kolla's default one: no trace of Jeroboam, and neither TLS, Cinder nor Octavia."""
+def remove_traces() -> None:
     identity = admin.api.identity
     for user in identity.users(name="jeroboam"):
         identity.delete_user(user)
     for service in identity.services(type="container-infra"):
         identity.delete_service(service)
+
+
+def forget() -> None:
+    """Leaves a cloud like Kolla's default one: no trace of Jeroboam, and neither TLS, Cinder nor Octavia."""
+    remove_traces()
     offer(False, "block-storage", "volumev3", "load-balancer")
 
 
-def hosts() -> None:
-    """Boots four hosts with systemd on the provider network, and fills the operator's directory."""
+def hosts(addresses: list[str] = HOSTS) -> None:
+    """Boots hosts with systemd on the provider network, and fills the operator's directory."""
     for name in ("hosts", "bin"):
         (HOME / name).mkdir(parents=True, exist_ok=True)
     for name, text in (("sudo", SUDO), ("ssh", SSH)):
@@ -117,12 +121,12 @@ def hosts() -> None:
     user_data = "#cloud-config\n" + json.dumps({"write_files": [sudo], "runcmd": ["systemctl disable --now kubelet containerd"]})
     fields = {"image_id": api.image.find_image("kubernetes").id, "flavor_id": api.compute.find_flavor("node").id, "has_config_drive": True}
     fields["user_data"] = base64.b64encode(user_data.encode()).decode()
-    for address in HOSTS:
+    for address in addresses:
         network = api.network.find_network("provider").id
         port = api.network.create_port(network_id=network, fixed_ips=[{"ip_address": address}], port_security_enabled=False)
         server = api.compute.create_server(name=f"host-{address[-2:]}", networks=[{"port": port.id}], **fields)
         (HOME / "hosts" / address).write_text(server.id)
-    for address in HOSTS:
+    for address in addresses:
         eventually(f"the host {address}", lambda address=address: on_host(address, "ls /var/lib/cloud/instance/boot-finished"))
         # A development build may use conda-forge's RocksDB.
         for library in re.findall(rf"=> ({re.escape(str(CACHE))}\S+)", run("ldd", os.environ["JEROBOAM_BINARY"])):
@@ -138,31 +142,42 @@ def package() -> str:
     return Path(shutil.copy(os.environ["JEROBOAM_PACKAGE"], HOME)).name
 
 
-def tutorial() -> None:
-    """Runs the page's own text. Only its addresses are replaced, and the programs that no package has."""
-    package()
+def tutorial_commands(heading: str) -> list[str]:
+    """The page's own text. Only its addresses are replaced, and the programs that no package has."""
     page = (ROOT / "docs/operating/tutorial.md").read_text().replace("containers.example.org", HOSTS[0]).replace("192.0.2.", "198.51.100.")
     page = page.replace("kubernetes-v1.36.3", IMAGE).replace("--image ", "--network-driver flannel --image ")
+    section = page.partition(f"## {heading}\n")[2].partition("\n## ")[0]
+    found = [line for block in re.findall(r"```sh\n(.*?)```", section, re.S) for line in block.replace("\\\n", "").splitlines()]
+    assert not [line for line in found if re.search("[;&|]", line)], found
+    return found
 
-    def commands(heading: str) -> list[str]:
-        section = page.partition(f"## {heading}\n")[2].partition("\n## ")[0]
-        found = [line for block in re.findall(r"```sh\n(.*?)```", section, re.S) for line in block.replace("\\\n", "").splitlines()]
-        assert not [line for line in found if re.search("[;&|]", line)], found
-        return found
 
-    operator, tenant = commands("The operator"), commands("The tenant")
-    assert 0 < len(operator) <= 5 and 0 < len(tenant) <= 3, (operator, tenant)
-    for command in operator:
+def follow_operator(after_each: Callable[[], None] = lambda: None) -> None:
+    package()
+    commands = tutorial_commands("The operator")
+    assert 0 < len(commands) <= 5, commands
+    for command in commands:
         log(command)
         output = shell(command)
         # A container's root directory takes the place of the image's disk.
         if image := admin.api.image.find_image(IMAGE):
             admin.api.image.update_image(image, test_cloud_root="kubernetes-next")
+        after_each()
     assert "the server reaches api_url" in output and "the server reaches Keystone" in output, output
-    for command in tenant:
+
+
+def follow_tenant(cloud: str) -> None:
+    commands = tutorial_commands("The tenant")
+    assert 0 < len(commands) <= 3, commands
+    for command in commands:
         log(command)
-        output = shell(command, "demo", OS_CACERT="site/api-ca.pem")
+        output = shell(command, cloud, OS_CACERT="site/api-ca.pem")
     assert output.count(" Ready ") == 2, output
+
+
+def tutorial() -> None:
+    follow_operator()
+    follow_tenant("demo")
     listed = shell("openstack coe cluster list", "demo", OS_CACERT="site/api-ca.pem")
     assert "CREATE_COMPLETE" in listed, listed
     shell("jeroboam cluster delete web --wait", "demo", OS_CACERT="site/api-ca.pem")
