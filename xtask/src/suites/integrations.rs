@@ -206,7 +206,7 @@ pub(crate) fn kubeadm() -> Result<()> {
 
 /// Without `steps`, it runs all of them on a new test cloud.
 pub(crate) fn setup(steps: &[&str]) -> Result<()> {
-    install::debian(&["ansible-core"])?;
+    install::debian(&["ansible-core", "qemu-utils"])?;
     cargo::build(&["jeroboam", "testkit"])?;
     let packages = cache("machines/packages");
     files::clear(&packages)?;
@@ -238,7 +238,7 @@ pub(crate) fn other_cloud(arguments: &[&str]) -> Result<()> {
     if steps.is_empty() && variable("TEST_CLOUD_PROGRAMS").is_none() {
         skip!("TEST_CLOUD_PROGRAMS named no directory with the cloud controller and Cinder CSI");
     }
-    install::debian(&["ansible-core"])?;
+    install::debian(&["ansible-core", "qemu-utils"])?;
     if variable("JEROBOAM_BINARY").is_none() {
         cargo::build(&["jeroboam"])?;
     }
