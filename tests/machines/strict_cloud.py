@@ -53,11 +53,12 @@ def token_of(login: requests.Response) -> str:
 def plain_user(domain: str = "default", **options: bool) -> tuple[str, str]:
     """Returns the ID and the password of a new user, who has changed the first password as the cloud demands."""
     first, password = new_password(), new_password()
-    fields = {"name": f"plain-{secrets.token_hex(4)}", "domain_id": domain, "password": first, "options": options}
+    fields = {"name": f"plain-{secrets.token_hex(4)}", "domain_id": domain, "password": first}
     user = keystone("POST", "/users", {"user": fields})["user"]["id"]
     assert "expired" in password_login(user, first).text
     keystone("POST", f"/users/{user}/password", {"user": {"original_password": first, "password": password}})
     token_of(password_login(user, password))
+    change_user(user, options=options)
     return user, password
 
 
