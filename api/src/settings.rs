@@ -104,6 +104,12 @@ pub struct Settings {
     pub key_store: Option<Arc<KeyStore>>,
     /// Whether a cluster gets a Keystone trust from its creator. Default: no.
     pub trusts: bool,
+    /// The roles that a trust delegates. Default: none is checked at the request.
+    pub trust_roles: Vec<String>,
+    /// The clusters that need a trust. Default: all.
+    pub trust_demand: Option<Arc<dyn model::driver::TrustDemand>>,
+    /// The switches that are on in new clusters unless a label says otherwise. Default: none.
+    pub enabled_by_default: Vec<String>,
     /// The clusters whose trust opens no other cluster. Default: new ones.
     pub confine_trusts: model::version::Coverage,
     /// The declarations of the drivers that this release knows, in order of preference. Default: none.
@@ -159,6 +165,9 @@ impl Default for Settings {
             keyring: None,
             key_store: None,
             trusts: false,
+            trust_roles: Vec::new(),
+            trust_demand: None,
+            enabled_by_default: Vec::new(),
             confine_trusts: model::version::Coverage::New,
             catalog: &[],
             own_drivers: Vec::new(),

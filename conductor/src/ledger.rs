@@ -131,4 +131,11 @@ impl LedgerStore for RaftLedger {
     async fn trust(&self, cluster: ClusterId) -> Result<Option<Trust>, Error> {
         trust::credentials(&self.registry, self.keyring.as_ref(), &self.secrets(cluster).await?).await
     }
+
+    async fn deferred_trust_url(&self, cluster: ClusterId) -> Result<Option<String>, Error> {
+        if self.secrets(cluster).await?.deferred_trust.is_none() {
+            return Ok(None);
+        }
+        self.registry.trusts()?.public_url().await.map(Some)
+    }
 }

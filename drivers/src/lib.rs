@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use drivers_core::{Error, Registry, trust};
-use model::driver::Capabilities;
+use model::driver::{Capabilities, Subject, TrustDemand};
 
 /// Derives [`CATALOG`], [`Settings`] and [`registry`] from one entry per driver:
 /// `settings field: settings type, config key for errors, capabilities, build function;`.
@@ -49,6 +49,26 @@ drivers! {
         drivers_heat::HeatCapabilities, drivers_heat::build;
     attach: drivers_attach::Settings, "drivers.attach",
         drivers_attach::AttachCapabilities, drivers_attach::build;
+}
+
+impl TrustDemand for Settings {
+    /// Another member may have a driver that is off here, or a label may be invalid. Both count as a need.
+    fn needs_trust(&self, driver: &str, subject: Subject<'_>) -> bool {
+        let cluster = drivers_cloud::capabilities::desired(subject);
+        let needs = match (&self.openstack, &self.heat) {
+            (Some(settings), _) if driver == drivers_openstack::NAME => settings.needs_trust(&cluster),
+            // This driver also reads the key pair with the trust.
+            (_, Some(settings))
+                if driver == drivers_heat::HeatCapabilities.name()
+                    && settings.trust_nodes == trust::Recipients::AsNeeded
+                    && subject.cluster.keypair.is_none() =>
+            {
+                settings.addons.needs_trust(&cluster)
+            }
+            _ => Ok(true),
+        };
+        needs.unwrap_or(true)
+    }
 }
 
 /// Prefixes an error with the config key that caused it.

@@ -55,6 +55,13 @@ impl Debug for Adopted {
     }
 }
 
+/// Tells which clusters need a Keystone trust. Unlike [`Capabilities`], that depends on a member's catalog of
+/// add-ons.
+pub trait TrustDemand: Debug + Send + Sync {
+    /// Whether a cluster of this driver does not work as requested without a trust.
+    fn needs_trust(&self, driver: &str, subject: Subject<'_>) -> bool;
+}
+
 /// The declaration of one driver. The defaults describe a driver for an existing endpoint that has no nodes
 /// of its own.
 pub trait Capabilities: Debug + Sync {
@@ -82,6 +89,11 @@ pub trait Capabilities: Debug + Sync {
 
     /// Whether clusters get a Keystone trust, which delegates the user's roles to their nodes.
     fn uses_trust(&self) -> bool {
+        false
+    }
+
+    /// Whether the driver's user is the trustor. It can then create a trust later, once an add-on needs one.
+    fn has_own_trustor(&self) -> bool {
         false
     }
 

@@ -41,6 +41,9 @@ pub const RESTORE_ZONES: u32 = 23;
 /// The cluster version from which clusters and node groups record [their own labels](crate::cluster::own_labels).
 pub const OWN_LABELS: u32 = 23;
 
+/// The cluster version from which a cluster's trust can be [deferred](crate::cluster_secrets::DeferredTrust).
+pub const DEFERRED_TRUSTS: u32 = 23;
+
 /// The cluster version from which clusters of Magnum are adopted.
 pub const ADOPTION: u32 = 22;
 

@@ -1,5 +1,7 @@
 //! The identity behind a token.
 
+use openstack_client::AccessRule;
+
 /// An authenticated caller. Fields that the token lacks are empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
@@ -29,12 +31,28 @@ pub struct Caller {
     pub is_admin_project: Option<bool>,
     /// The trust of a trust-scoped token.
     pub trust_id: String,
+    /// Whether the token is from an application credential.
+    pub is_application: bool,
+    /// Whether it must not lead to lasting rights: that of a trust, or of an application credential that is
+    /// restricted or has access rules.
+    pub is_limited: bool,
+    /// The only requests that its application credential may send, if that has such rules.
+    pub access_rules: Option<Vec<AccessRule>>,
 }
+
+/// This service's type in the catalog, which access rules name.
+const SERVICE_TYPE: &str = "container-infra";
 
 impl Caller {
     /// Whether the caller has `role`, ignoring case.
     pub fn has(&self, role: &str) -> bool {
         self.roles.iter().any(|has| has.eq_ignore_ascii_case(role))
+    }
+
+    /// Whether its access rules permit this request.
+    pub(crate) fn may_send(&self, method: &str, path: &str) -> bool {
+        let permits = |rule: &AccessRule| rule.permits(SERVICE_TYPE, method, path);
+        self.access_rules.as_ref().is_none_or(|rules| rules.iter().any(permits))
     }
 
     /// Adds implied roles, as Keystone does: admin ⊃ manager ⊃ member ⊃ reader.

@@ -11,10 +11,6 @@
 //!   timeout, not one per request. Any response ends the backoff.
 //! * The caches and the concurrent calls are bounded. Invalid tokens have their own cache, so they cannot
 //!   evict valid ones.
-//!
-//! # Not supported
-//! Access rules of application credentials. We do not tell Keystone that we enforce them, so it rejects such
-//! tokens.
 
 use std::{
     num::NonZeroUsize,
@@ -152,7 +148,7 @@ impl Keystone {
         }
         let longest = self.settings.cache_ttl + self.settings.grace;
         let before = self.known(&slot, longest).flatten();
-        let patience = if before.is_some() { REVALIDATION_WAIT } else { self.settings.wait };
+        let patience = if before.is_some() { REVALIDATION_WAIT } else { self.settings.wait * 3 };
         let Ok(_turn) = timeout(patience, slot.turn.lock()).await else {
             return before.map(Some).ok_or_else(|| Unavailable("timed out waiting for Keystone".to_owned()));
         };
@@ -240,15 +236,20 @@ impl Keystone {
     async fn ask(&self, token: &str) -> Result<Option<Token>, Unavailable> {
         self.check_backoff()?;
         let began = Instant::now();
-        let asked = timeout(self.settings.wait, async {
+        let silent = |_| Unavailable(format!("Keystone did not respond within {:?}", self.settings.wait));
+        let failed = |error: openstack_client::Error| Unavailable(error.to_string());
+        let validate = async {
             // The semaphore is never closed. Keystone may have failed while we waited for the permit.
             let _permit = self.permits.acquire().await.map_err(|_| Unavailable("stopping".to_owned()))?;
             self.check_backoff()?;
-            keystone::validate(&self.session, token).await.map_err(|error| Unavailable(error.to_string()))
-        });
-        let answer = asked.await.unwrap_or_else(|_| {
-            Err(Unavailable(format!("Keystone did not respond within {:?}", self.settings.wait)))
-        });
+            keystone::validate(&self.session, token).await.map_err(failed)
+        };
+        let asked = async {
+            // Renewing the service's own token takes two further calls.
+            timeout(self.settings.wait * 2, self.session.granted()).await.map_err(silent)?.map_err(failed)?;
+            timeout(self.settings.wait, validate).await.map_err(silent)?
+        };
+        let answer = asked.await;
         let mut health = lock(&self.health);
         match &answer {
             Ok(_) => *health = Health { backoff: None, answered: Some(Instant::now()) },
@@ -297,6 +298,9 @@ fn caller(token: &Token) -> Caller {
         roles: token.roles.iter().map(|role| role.name.clone()).collect(),
         is_admin_project: token.is_admin_project,
         trust_id: token.trust.as_ref().map(|trust| trust.id.clone()).unwrap_or_default(),
+        is_application: token.application_credential.is_some(),
+        is_limited: token.is_limited(),
+        access_rules: token.access_rules().map(<[_]>::to_vec),
     }
 }
 

@@ -250,9 +250,9 @@ impl Lookups {
             Service::Glance => Target::GLANCE,
             Service::Neutron => Target::NEUTRON,
         };
+        let _permit = self.permit(self.limit(requester)).await?;
+        let session = self.session(requester).await?;
         let until = self.limit(requester);
-        let _permit = self.permit(until).await?;
-        let session = self.session(requester, until).await?;
         let failed = |reason: &str| Error::bad_gateway(format!("the {key} could not be listed: {reason}"));
         match timeout_at(until, session.get::<Value>(target, &path)).await {
             Ok(Ok(body)) => kind.read(&body, key).ok_or_else(|| failed("the response has no list")),

@@ -25,6 +25,7 @@ mod cache;
 pub(crate) mod choices;
 mod classic;
 pub(crate) mod cloud_init;
+mod driver_user;
 mod labelled;
 mod neutron;
 mod reference;
@@ -47,6 +48,7 @@ use self::{
     reference::{Reference, Resolved},
 };
 pub(crate) use self::{
+    driver_user::check_driver_user,
     labelled::{in_labels, in_new_cluster, zone},
     suitability::Candidate,
 };
@@ -74,6 +76,8 @@ pub struct Settings {
     pub grace: Duration,
     /// The timeout of a request's lookups. Default 5 s.
     pub wait: Duration,
+    /// The timeout for reading a new token's catalog, which comes before that. Default 5 s.
+    pub keystone_wait: Duration,
     /// Whether settings that the cloud cannot serve are refused. Default: yes.
     pub check_cloud: bool,
     /// Whether those checks assume Neutron's default policy for ports, which also keeps them off others'
@@ -89,6 +93,7 @@ impl Default for Settings {
             cache_ttl: Duration::from_secs(30),
             grace: Duration::from_secs(300),
             wait: Duration::from_secs(5),
+            keystone_wait: Duration::from_secs(5),
             check_cloud: true,
             default_port_policy: true,
         }
@@ -103,13 +108,23 @@ pub struct Lookups {
     settings: Settings,
     cache: Cache,
     permits: Semaphore,
+    /// By the name of each driver that works in its tenants' projects, the session of its user.
+    drivers: Vec<(String, Session)>,
 }
 
 impl Lookups {
     /// Creates a resolver with the session's endpoint selection. Its user must be allowed to validate other
     /// users' tokens.
     pub fn new(own: Session, settings: Settings) -> Self {
-        Self { own, cache: Cache::new(settings.cache_ttl), settings, permits: Semaphore::new(CONCURRENCY) }
+        let cache = Cache::new(settings.cache_ttl);
+        Self { own, cache, settings, permits: Semaphore::new(CONCURRENCY), drivers: Vec::new() }
+    }
+
+    /// Has creations check that the user of this driver can work in the caller's project.
+    #[must_use]
+    pub fn with_driver(mut self, name: &str, session: Session) -> Self {
+        self.drivers.push((name.to_owned(), session));
+        self
     }
 
     /// Resolves `references` and returns the results in the same order.
@@ -128,17 +143,17 @@ impl Lookups {
         else {
             return Ok(results.into_iter().flatten().collect());
         };
-        let until = self.limit(requester);
         let flight = self.cache.flight(token, first);
         let leading = flight.try_lock();
         if leading.is_err() {
             // Leave time to look up whatever the other request has not found by then.
-            let patience = until.min(Instant::now() + self.settings.wait / 2);
+            let patience = requester.deadline.min(Instant::now() + self.settings.wait / 2);
             drop(timeout_at(patience, flight.lock()).await);
             results = known();
         }
-        let _permit = self.permit(until).await?;
-        let session = &self.session(requester, until).await?;
+        let _permit = self.permit(self.limit(requester)).await?;
+        let session = &self.session(requester).await?;
+        let until = self.limit(requester);
         let open = references.iter().zip(&mut results).filter(|(_, resolved)| resolved.is_none());
         let asked = open.map(|(reference, resolved)| async move {
             let found = reference.resolve(session, until).await?;
@@ -156,18 +171,17 @@ impl Lookups {
     /// Whether Keystone is known to forbid trusts to the caller's token. Older releases allow them to
     /// unrestricted application credentials, so Keystone is asked.
     pub(crate) async fn trusts_are_forbidden(&self, requester: Requester<'_>) -> bool {
-        let until = self.limit(requester);
-        let Ok(_permit) = self.permit(until).await else { return false };
-        let Ok(described) = self.described(requester.token, until).await else { return false };
+        let Ok(_permit) = self.permit(self.limit(requester)).await else { return false };
+        let Ok(described) = self.described(requester).await else { return false };
         let Some(credential) = &described.application_credential else { return false };
-        if credential.restricted {
+        if credential.restricted || credential.access_rules.is_some() {
             return true;
         }
         let session = self
             .own
             .with_guest_token(requester.token.clone(), described)
             .with_request_id(requester.request_id);
-        timeout_at(until, trust::may_list(&session)).await == Ok(Ok(false))
+        timeout_at(self.limit(requester), trust::may_list(&session)).await == Ok(Ok(false))
     }
 
     /// Deletes a user's application credential. Returns `None` unless it is known to be gone.
@@ -177,9 +191,9 @@ impl Lookups {
         user: &str,
         id: &str,
     ) -> Option<()> {
+        let _permit = self.permit(self.limit(requester)).await.ok()?;
+        let session = self.session(requester).await.ok()?;
         let until = self.limit(requester);
-        let _permit = self.permit(until).await.ok()?;
-        let session = self.session(requester, until).await.ok()?;
         timeout_at(until, keystone::delete_application_credential(&session, user, id)).await.ok()?.ok()
     }
 
@@ -188,10 +202,22 @@ impl Lookups {
         requester.deadline.min(Instant::now() + self.settings.wait)
     }
 
-    async fn session(&self, requester: Requester<'_>, until: Instant) -> Result<Session, Error> {
-        let described = self.described(requester.token, until).await?;
+    /// Returns the time by which checks must end that refuse nothing if they are slow. It leaves the request
+    /// time for its write.
+    fn optional_limit(&self, requester: Requester<'_>) -> Instant {
+        let now = Instant::now();
+        now + self.settings.wait.min(requester.deadline.saturating_duration_since(now) / 2)
+    }
+
+    /// The time that Keystone takes here does not count towards the lookups' own limit.
+    async fn session(&self, requester: Requester<'_>) -> Result<Session, Error> {
+        let described = self.described(requester).await?;
         let session = self.own.with_guest_token(requester.token.clone(), described);
-        Ok(session.with_request_id(requester.request_id))
+        let session = session.with_request_id(requester.request_id).on_behalf_of_user(&self.own);
+        match timeout_at(requester.deadline, session).await {
+            Ok(session) => session.map_err(|error| Error::busy(error.to_string())),
+            Err(_) => Err(Error::busy("timed out waiting for Keystone")),
+        }
     }
 
     fn known(&self, token: &Secret, reference: &Reference<'_>) -> Option<Resolved> {
@@ -211,15 +237,18 @@ impl Lookups {
 
     /// Returns a token's description with its service catalog. As for authentication, a cached one is used
     /// while Keystone is unavailable.
-    async fn described(&self, token: &Secret, until: Instant) -> Result<Arc<Token>, Error> {
+    async fn described(&self, requester: Requester<'_>) -> Result<Arc<Token>, Error> {
+        let token = requester.token;
         let before = self.cache.token(token);
         if let Some((at, known)) = &before
             && at.elapsed() < self.settings.cache_ttl
         {
             return Ok(Arc::clone(known));
         }
-        // Leave time for the other services, even if Keystone hangs.
-        let patience = until.min(Instant::now() + self.settings.wait / 2);
+        let before = before.filter(|(at, _)| at.elapsed() < self.settings.cache_ttl + self.settings.grace);
+        // With an older description to fall back on, a Keystone that hangs must leave time for the others.
+        let wait = if before.is_some() { self.settings.wait / 2 } else { self.settings.keystone_wait };
+        let patience = requester.deadline.min(Instant::now() + wait);
         let trouble = match timeout_at(patience, keystone::describe(&self.own, token.expose())).await {
             Ok(Ok(Some(described))) => {
                 let described = Arc::new(trim_catalog(described));
@@ -230,10 +259,7 @@ impl Lookups {
             Ok(Err(error)) => error.to_string(),
             Err(_) => "timed out waiting for Keystone".to_owned(),
         };
-        match before {
-            Some((at, known)) if at.elapsed() < self.settings.cache_ttl + self.settings.grace => Ok(known),
-            _ => Err(Error::busy(trouble)),
-        }
+        before.map(|(_, known)| known).ok_or_else(|| Error::busy(trouble))
     }
 }
 

@@ -33,6 +33,7 @@ use crate::{
 
 const POLICY_REMEDY: &str =
     "if Neutron's policy permits more, an operator can turn lookups.default_port_policy off";
+const ONLY_OVN: &str = "this cloud's Octavia has only the provider ovn; set the label octavia_provider=ovn";
 const ROUTER_PORTS: [&str; 3] = [
     "network:router_interface",
     "network:router_interface_distributed",
@@ -90,6 +91,7 @@ pub(super) async fn check_cloud(
     let mut checks = survey.extra_networks(extra);
     checks.extend([
         survey.octavia().boxed(),
+        survey.warn_of_services(call).boxed(),
         survey.cinder().boxed(),
         survey.network().boxed(),
         survey.subnet().boxed(),
@@ -126,11 +128,9 @@ impl<'a> Survey<'a> {
         if !lookups.settings.check_cloud || !lookups.settings.services.contains(&Service::Neutron) {
             return Ok(None);
         }
-        let now = Instant::now();
-        let remaining = call.deadline.saturating_duration_since(now);
-        let until = now + lookups.settings.wait.min(remaining / 2);
-        let permit = lookups.permit(until).await?;
-        let session = lookups.session(call.requester(), until).await?;
+        let permit = lookups.permit(lookups.optional_limit(call.requester())).await?;
+        let session = lookups.session(call.requester()).await?;
+        let until = lookups.optional_limit(call.requester());
         // This catalog does not describe the driver's cloud.
         if session.lacks(Target::NEUTRON).await {
             return Ok(None);
@@ -284,7 +284,8 @@ impl<'a> Survey<'a> {
     }
 
     async fn octavia(&self) -> Option<String> {
-        if !self.subject.cluster.master_lb_enabled || labels::uses_keepalived(self.subject.cluster) {
+        let cluster = self.subject.cluster;
+        if !cluster.master_lb_enabled || labels::uses_keepalived(cluster) {
             return None;
         }
         if self.session.lacks(Target::OCTAVIA).await {
@@ -294,14 +295,39 @@ impl<'a> Survey<'a> {
                     .to_owned(),
             );
         }
-        let wanted = self.label(OCTAVIA_PROVIDER)?;
-        let listed = Collection::PROVIDERS.list(&self.session, &[]).await.ok()?;
-        let providers: Vec<BalancerProvider> = neutron::parse_all(&listed);
-        let names: Vec<&str> = providers.iter().filter_map(|provider| provider.name.as_deref()).collect();
-        if names.is_empty() || names.contains(&wanted) {
+        let names = self.providers().await?;
+        let Some(wanted) = self.label(OCTAVIA_PROVIDER) else {
+            let fits_ovn = self.label(labels::OCTAVIA_LB_ALGORITHM) == Some("SOURCE_IP_PORT");
+            return (names == ["ovn"] && !fits_ovn).then(|| ONLY_OVN.to_owned());
+        };
+        if names.is_empty() || names.iter().any(|name| name == wanted) {
             return None;
         }
         Some(OCTAVIA_PROVIDER.invalid(format_args!("one of this cloud's: {}", names.join(", "))).to_string())
+    }
+
+    async fn providers(&self) -> Option<Vec<String>> {
+        let listed = Collection::PROVIDERS.list(&self.session, &[]).await.ok()?;
+        let providers: Vec<BalancerProvider> = neutron::parse_all(&listed);
+        Some(providers.into_iter().filter_map(|provider| provider.name).collect())
+    }
+
+    /// Warns if the cloud controller will get no load balancers. The cluster works without them.
+    async fn warn_of_services(&self, call: &Call<'_>) -> Option<String> {
+        if !labels::CLOUD_PROVIDER_ENABLED.is_on_in(self.subject.cluster) {
+            return None;
+        }
+        let has_choice = self.label(OCTAVIA_PROVIDER).or_else(|| self.label(labels::OCTAVIA_LB_ALGORITHM));
+        let refusal = Collection::PROVIDERS.list(&self.session, &[]).await.err();
+        if refusal.is_some_and(|error| error.status() == Some(403)) {
+            call.warn(
+                "Services will get no load balancers, because Octavia refuses your roles; ask for the role \
+                 load-balancer_member, and then rotate the cluster's credentials",
+            );
+        } else if has_choice.is_none() && self.providers().await? == ["ovn"] {
+            call.warn(&format!("Services will get no load balancers: {ONLY_OVN}"));
+        }
+        None
     }
 
     /// Returns the name of the first setting that gives the nodes a volume.

@@ -303,6 +303,14 @@ async fn admit(
     span.end_with(&asked.as_ref().map_err(|_| "the identity service is unavailable"));
     let asked = asked.map_err(|_| Error::busy("the identity service is unavailable; retry later"))?;
     let caller = asked.ok_or_else(Error::unknown_caller)?;
+    if !caller.may_send(parts.method.as_str(), parts.uri.path()) {
+        counted.map_err(rate_limited)?;
+        return Err(Error::forbidden(format!(
+            "the access rules of this application credential do not permit {} of this path in the service \
+             container-infra",
+            parts.method
+        )));
+    }
     let admin = app.policy.admin(&caller);
     if !admin {
         counted.map_err(rate_limited)?;

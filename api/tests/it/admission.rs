@@ -102,7 +102,9 @@ async fn horizons_form_creates_a_cluster_and_ignored_settings_are_reported() {
         (&shown["discovery_url"], &shown["keypair"], &shown["labels"]["team"]),
         (&Value::Null, &Value::Null, &json!("blue"))
     );
-    let expected = "no effect with driver heat: label etcd_tag, label oidc_issuer_url, field docker_storage_driver; \
+    let expected = "no effect with driver heat: label etcd_tag, label oidc_issuer_url, \
+                    label master_lb_floating_ip_enabled (it applies only with master_lb_enabled; floating_ip_enabled \
+                    decides whether the API is public), field docker_storage_driver; \
                     Kubernetes v1.30.1 reached its end of life, and gets no security fixes; use a later minor version";
     assert_eq!(warnings(&server, &cluster).await, [expected]);
     let client_defaults = json!({"docker_storage_driver": "overlay2"});

@@ -43,7 +43,14 @@ async fn delegate(server: &Server, name: &str, trust: &str) {
         None => write(server, Command::Assign(Assign { assignments, term: 0 })).await,
     };
     for (name, delegated) in [
-        ("lend", Some(DelegatedTrust { trustee_user_id: "u".into(), trust_id: trust.into() })),
+        (
+            "lend",
+            Some(DelegatedTrust {
+                trustee_user_id: "u".into(),
+                trust_id: trust.into(),
+                ..DelegatedTrust::default()
+            }),
+        ),
         ("install", None),
     ] {
         write(

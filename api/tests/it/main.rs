@@ -44,6 +44,7 @@ mod secret_leaks;
 mod server;
 mod services;
 mod several;
+mod strict_cloud;
 mod suitability;
 mod templates;
 mod tenants;

@@ -75,6 +75,8 @@ async fn provision(
             let reason = provisioner.kept(mark.operation, desired).await;
             Ok(Effect { reason, ..Effect::default() })
         }
+        // The nodes have no trust to replace.
+        Kind::ClusterCredentials if job.has_deferred_trust() => Ok(Effect::default()),
         Kind::ClusterCredentials if desired.trust.is_some() => {
             Ok(Effect::from(credentials()?.install_trust(mark, desired).await?))
         }

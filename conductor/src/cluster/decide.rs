@@ -17,6 +17,7 @@ use model::{
     operation::{Kind, Operation, State},
 };
 
+use super::job::changes_labels;
 use crate::reconcile::next::{Facts, Next, NodeWork, Plan, done, when_quiet};
 
 /// Creates the endpoint.
@@ -52,6 +53,9 @@ const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 /// Returns the next action for the cluster's open operation.
 pub fn decide(cluster: &Cluster, operation: &Operation, facts: &Facts) -> Next {
     let plan = |name| Plan::new(name, step_target(cluster.id, operation), operation.kind());
+    if facts.has_deferred_trust && changes_labels(operation.kind()) && !done(operation, DELEGATE) {
+        return when_quiet(facts, plan(DELEGATE));
+    }
     match facts.node_work {
         NodeWork::Blocked => return Next::Wait(BLOCKED_RETRY),
         NodeWork::Next => {
@@ -133,6 +137,7 @@ mod tests {
         caller: false,
         collect: Duration::ZERO,
         node_work: NodeWork::Done,
+        has_deferred_trust: false,
     };
     const UNCLEAR: Facts = Facts { in_doubt: Duration::from_secs(7), ..QUIET };
 

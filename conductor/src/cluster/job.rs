@@ -40,11 +40,17 @@ pub(crate) struct Job {
     pub(super) credentials: u64,
     /// The requester's token and the trustee's password, for creating a trust.
     pub(super) trustor: Option<Trustor>,
+    /// Whether all members know deferred trusts.
+    pub(super) may_defer_trust: bool,
     /// The cluster's secrets, if the operation involves its trusts.
     pub(super) cluster_secrets: Option<ClusterSecrets>,
 }
 
 impl Job {
+    pub(super) fn has_deferred_trust(&self) -> bool {
+        self.cluster_secrets.as_ref().is_some_and(|secrets| secrets.deferred_trust.is_some())
+    }
+
     /// Reads the inputs of `operation` from `view`.
     pub(crate) fn read(view: &(impl View + ?Sized), operation: &Operation) -> Result<Self, Fault> {
         let Some(operation) = operation::query::by_id(view, operation.id)? else {
@@ -54,7 +60,7 @@ impl Job {
             Some(id) => template::query::by_id(view, id)?,
             None => None,
         };
-        let trusts = operation.returns || passes_trust(operation.kind());
+        let trusts = operation.returns || passes_trust(operation.kind()) || changes_labels(operation.kind());
         let cluster_secrets =
             if trusts { cluster_secrets::query::of(view, operation.cluster)? } else { None };
         let changes_nodes = operation.kind().rolls();
@@ -89,9 +95,15 @@ impl Job {
             restore_zone: operation.restore_zone,
             credentials: operation.credentials,
             trustor: operation.trustor,
+            may_defer_trust: trusts && model::meta::cluster_version(view)? >= model::version::DEFERRED_TRUSTS,
             cluster_secrets,
         })
     }
+}
+
+/// Whether operations of this kind can turn on an add-on, and so need a trust that was deferred.
+pub(crate) fn changes_labels(kind: Kind) -> bool {
+    matches!(kind, Kind::ClusterUpgrade | Kind::ClusterChange)
 }
 
 /// Whether operations of this kind pass the cluster's trust to its nodes.

@@ -4,37 +4,60 @@
 //! Secrets are decrypted for one call only.
 
 use drivers_core::{DesiredCluster, Error, Mark, Registry, Trust};
-use model::cluster_secrets::{
-    ClusterSecrets, Encrypted,
-    trust::{PASSWORD, TOKEN, trustee},
+use model::{
+    cluster_secrets::{
+        ClusterSecrets, Encrypted,
+        trust::{PASSWORD, TOKEN, trustee},
+    },
+    command::DelegatedTrust,
 };
 use secrets::{DataKey, Keyring, Secret};
 
 use crate::{cluster::job::Job, reconcile::effect::Effect, shared::Shared};
 
 /// Creates a trust for the cluster with the requester's token, or with the one that the provisioner puts in
-/// its place.
+/// its place. A cluster's first trust is deferred while the provisioner needs none.
 pub(super) async fn delegate(
     shared: &Shared,
     job: &Job,
     mark: &Mark,
     desired: &DesiredCluster,
 ) -> Result<Effect, Error> {
-    let (Some(cluster_secrets), Some(trustor)) = (&job.cluster_secrets, &job.trustor) else {
-        return Err(Error::Refused(
-            "cannot create a Keystone trust: the requester's token is no longer stored".to_owned(),
-        ));
+    let missing = || {
+        Error::Refused("cannot create a Keystone trust: the requester's token is no longer stored".to_owned())
     };
+    let cluster_secrets = job.cluster_secrets.as_ref().ok_or_else(missing)?;
     let keyring = shared.settings.keyring.as_ref();
-    let token = decrypt_field(keyring, cluster_secrets, TOKEN, &trustor.token)?;
-    let password = decrypt_field(keyring, cluster_secrets, PASSWORD, &trustor.password)?;
-    let name = trustee(cluster_secrets.cluster, cluster_secrets.next_turn());
-    let own = match shared.registry.provisioner(desired)?.credentials() {
-        Some(credentials) => credentials.trustor(mark, desired, text(&token)).await?,
-        None => None,
+    let provisioner = shared.registry.provisioner(desired)?;
+    let credentials = provisioner.credentials();
+    let is_needed = credentials.map_or(Ok(true), |driver| driver.needs_trust(desired, job.to.as_ref()))?;
+    let own_token = async |requester: Option<&str>| match credentials {
+        Some(credentials) => credentials.trustor(mark, desired, requester).await,
+        None => Ok(None),
     };
-    let delegated =
-        shared.registry.trusts()?.delegate(&name, text(&password), text(&token), own.as_ref()).await?;
+    let name = trustee(cluster_secrets.cluster, cluster_secrets.next_turn());
+    let delegated = match (&job.trustor, &cluster_secrets.deferred_trust) {
+        (Some(trustor), _) => {
+            let token = decrypt_field(keyring, cluster_secrets, TOKEN, &trustor.token)?;
+            let own = own_token(Some(text(&token))).await?;
+            let trusts = shared.registry.trusts()?;
+            if !is_needed && job.may_defer_trust && cluster_secrets.last_trust().is_none() {
+                let optional_roles = trusts.optional_roles(text(&token)).await?;
+                DelegatedTrust { is_deferred: true, optional_roles, ..DelegatedTrust::default() }
+            } else {
+                let password = decrypt_field(keyring, cluster_secrets, PASSWORD, &trustor.password)?;
+                trusts.delegate(&name, text(&password), text(&token), own.as_ref()).await?
+            }
+        }
+        (None, Some(_)) if !is_needed => return Ok(Effect::default()),
+        (None, Some(deferred)) => {
+            let own = own_token(None).await?.ok_or_else(missing)?;
+            let password = decrypt_field(keyring, cluster_secrets, PASSWORD, &deferred.password)?;
+            let trusts = shared.registry.trusts()?;
+            trusts.delegate_deferred(&name, text(&password), &deferred.optional_roles, &own).await?
+        }
+        (None, None) => return Err(missing()),
+    };
     Ok(Effect { delegated: Some(delegated), ..Effect::default() })
 }
 

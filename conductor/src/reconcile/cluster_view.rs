@@ -16,7 +16,7 @@ use model::{
     workload::{self, Workload},
 };
 
-use crate::reconcile::in_doubt;
+use crate::{cluster::job::changes_labels, reconcile::in_doubt};
 
 /// Selects the optional records of a [`ClusterView`].
 #[derive(Clone, Copy, Debug)]
@@ -44,6 +44,8 @@ pub(crate) struct ClusterView {
     pub(crate) containers: BTreeMap<ContainerId, Container>,
     /// Workloads with open operations.
     pub(crate) workloads: BTreeMap<WorkloadId, Workload>,
+    /// Whether the cluster's trust is deferred, if an upgrade or a change is open.
+    pub(crate) has_deferred_trust: bool,
     /// The log index of these records, if the reader has noted it.
     pub(crate) index: Option<u64>,
 }
@@ -83,7 +85,20 @@ impl ClusterView {
         let needs_history = matches!(scope, Scope::Iteration { young, waited } if waited || (young && waits));
         let history =
             if needs_history { operation::query::of_cluster(view, id, usize::MAX)? } else { Vec::new() };
-        Ok(Some(Self { cluster, desired, open, history, nodes, containers, workloads, index: None }))
+        let has_deferred_trust = open.iter().any(|operation| changes_labels(operation.kind()))
+            && model::cluster_secrets::query::of(view, id)?
+                .is_some_and(|secrets| secrets.deferred_trust.is_some());
+        Ok(Some(Self {
+            cluster,
+            desired,
+            open,
+            history,
+            nodes,
+            containers,
+            workloads,
+            has_deferred_trust,
+            index: None,
+        }))
     }
 
     fn needs_only_engine(&self) -> bool {

@@ -73,6 +73,8 @@ pub struct Facts {
     pub collect: Duration,
     /// Whether there are nodes to work on.
     pub node_work: NodeWork,
+    /// Whether the cluster gets its trust only once an add-on needs it.
+    pub has_deferred_trust: bool,
 }
 
 /// Whether an operation has nodes to work on.

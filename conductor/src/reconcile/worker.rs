@@ -600,6 +600,7 @@ impl Worker {
             caller: self.handle.has_caller(operation.id),
             collect: settings.collect,
             node_work: NodeWork::of(operation, &cluster_view.nodes),
+            has_deferred_trust: cluster_view.has_deferred_trust,
         }
     }
 

@@ -86,6 +86,7 @@ mod tests {
         caller: false,
         collect: Duration::from_secs(15),
         node_work: NodeWork::Done,
+        has_deferred_trust: false,
     };
     const UNCLEAR: Facts = Facts { in_doubt: Duration::from_secs(10), ..QUIET };
 

@@ -60,6 +60,7 @@ mod tests {
         caller: false,
         collect: Duration::ZERO,
         node_work: NodeWork::Done,
+        has_deferred_trust: false,
     };
     const UNCLEAR: Facts = Facts { in_doubt: Duration::from_secs(10), ..QUIET };
 

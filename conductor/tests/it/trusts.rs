@@ -40,8 +40,11 @@ impl Trusts for ScriptedBackend {
     ) -> Result<DelegatedTrust, Error> {
         let name = trustee.to_owned();
         let token = token.to_owned();
-        let delegated =
-            DelegatedTrust { trustee_user_id: format!("id of {trustee}"), trust_id: format!("from {token}") };
+        let delegated = DelegatedTrust {
+            trustee_user_id: format!("id of {trustee}"),
+            trust_id: format!("from {token}"),
+            ..DelegatedTrust::default()
+        };
         self.call("trust.lend", 0, move |world| {
             world.trustees.insert(name, token);
             Ok(delegated)

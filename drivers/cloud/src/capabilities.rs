@@ -29,7 +29,7 @@ pub fn honours(driver: &str, subject: Subject<'_>, setting: Setting<'_>) -> bool
         Setting::Field("dns_nameserver") => own_network,
         Setting::Field("fixed_subnet") => !own_network,
         Setting::Field("volume_driver") => {
-            !kubernetes || labels::CINDER_CSI_ENABLED.is_on(&subject.cluster.labels)
+            !kubernetes || labels::CINDER_CSI_ENABLED.is_on_in(subject.cluster)
         }
         _ => labels::honours(driver, subject, setting),
     }

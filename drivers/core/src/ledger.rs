@@ -49,6 +49,11 @@ pub trait LedgerStore: Send + Sync {
     /// Decrypts the cluster's newest trust, if it has one.
     async fn trust(&self, cluster: ClusterId) -> Result<Option<Trust>, Error>;
 
+    /// Returns Keystone's URL as nodes reach it, if the cluster's trust is deferred.
+    async fn deferred_trust_url(&self, _cluster: ClusterId) -> Result<Option<String>, Error> {
+        Ok(None)
+    }
+
     /// Returns the way to the cluster's API, if its ledger has the row [`model::ledger::TUNNEL`].
     async fn tunnel(&self, _cluster: ClusterId) -> Result<Option<Tunnel>, Error> {
         Ok(None)

@@ -7,15 +7,17 @@
 use std::{future::Future, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use model::command::DelegatedTrust;
+use model::{cluster_secrets::trust::is_trustee, command::DelegatedTrust};
 use openstack_client::{
-    Credentials, Error as Cause, HttpTransport, Limits, Scope, Secret, Session, Transport, User, trust,
+    Credentials, Error as Cause, HttpTransport, Limits, Scope, Secret, Session, Transport, User, trust, users,
 };
 
 use crate::{caller::CallerTransport, error::Error, limit};
 
 /// A Keystone token.
 pub type Token = Secret;
+
+const FROM_DRIVER: &str = "failed to create a trust from the driver's user";
 
 /// Limits of one request.
 const LIMITS: Limits =
@@ -86,6 +88,28 @@ pub trait Trusts: Send + Sync {
         trustor: Option<&Token>,
     ) -> Result<DelegatedTrust, Error>;
 
+    /// Returns the optional roles that the user who holds `token` has.
+    async fn optional_roles(&self, _token: &str) -> Result<Vec<String>, Error> {
+        Ok(Vec::new())
+    }
+
+    /// As [`delegate`](Self::delegate) with a `trustor`, for a trust that was deferred.
+    async fn delegate_deferred(
+        &self,
+        _trustee: &str,
+        _password: &str,
+        _optional_roles: &[String],
+        _trustor: &Token,
+    ) -> Result<DelegatedTrust, Error> {
+        Err(Error::Refused("only Keystone creates deferred trusts".to_owned()))
+    }
+
+    /// Exempts the trustees of earlier releases from the cloud's rules for passwords, and returns their
+    /// number. It has no timeout, because there may be thousands.
+    async fn exempt_trustees(&self) -> Result<usize, Error> {
+        Ok(0)
+    }
+
     /// Deletes the trustee, and with it its trusts. A missing trustee is not an error.
     async fn revoke(&self, trustee: &str) -> Result<(), Error>;
 }
@@ -101,6 +125,8 @@ pub struct Settings {
     pub administrator: Credentials,
     /// The names of the delegated roles; keep them minimal.
     pub roles: Vec<String>,
+    /// Further roles, each of which is delegated if the cluster's user and the trustor have it.
+    pub optional_roles: Vec<String>,
     /// CA certificates to trust besides the system's, as PEM.
     pub authorities: Option<Vec<u8>>,
 }
@@ -142,8 +168,42 @@ impl Keystone {
         })
     }
 
-    async fn trustee(&self, name: &str, password: &str) -> Result<String, Cause> {
-        trust::trustee(&self.administrator, &self.domain().await?, name, &Secret::new(password)).await
+    async fn trustee(&self, name: &str, password: &str) -> Result<String, Error> {
+        let create = async {
+            trust::trustee(&self.administrator, &self.domain().await?, name, &Secret::new(password)).await
+        };
+        create
+            .await
+            .map_err(|error| Error::from_openstack("failed to create the cluster's trustee user", &error))
+    }
+
+    fn guest(&self, token: Secret) -> Session {
+        Session::guest(&self.settings.auth_url, token, None, Arc::clone(&self.transport))
+    }
+
+    async fn optional_roles_of(&self, user: &Session) -> Result<Vec<String>, Cause> {
+        let token = &user.granted().await?.token;
+        Ok(self.settings.optional_roles.iter().filter(|role| token.role(role).is_some()).cloned().collect())
+    }
+
+    /// Returns the optional roles that the driver's user may delegate for a requester.
+    async fn authorize(&self, trustor: &Session, requester: &Session) -> Result<Vec<String>, Cause> {
+        let own = trustor.granted().await?;
+        trust::check_requester(&own.token, &requester.granted().await?.token, &names(&self.settings.roles))?;
+        self.optional_roles_of(requester).await
+    }
+
+    async fn exempt(&self) -> Result<usize, Cause> {
+        let mut trustees = users::of_domain(&self.administrator, &self.domain().await?).await?;
+        trustees.retain(|user| is_trustee(&user.name) && !user.open_exemptions().is_empty());
+        for trustee in &trustees {
+            match users::exempt(&self.administrator, trustee).await {
+                // Its cluster has been deleted meanwhile.
+                Err(error) if error.status() == Some(404) => {}
+                result => result?,
+            }
+        }
+        Ok(trustees.len())
     }
 
     async fn remove(&self, name: &str) -> Result<(), Cause> {
@@ -174,28 +234,50 @@ impl Trusts for Keystone {
         trustor: Option<&Token>,
     ) -> Result<DelegatedTrust, Error> {
         with_timeout(async {
-            let created = self.trustee(trustee, password).await;
-            let trustee_user_id = created.map_err(|error| {
-                Error::from_openstack("failed to create the cluster's trustee user", &error)
+            let requester = self.guest(Secret::new(token));
+            if let Some(trustor) = trustor {
+                let authorized = self.authorize(&self.guest(trustor.clone()), &requester).await;
+                let roles = authorized.map_err(|error| Error::from_openstack(FROM_DRIVER, &error))?;
+                return self.delegate_deferred(trustee, password, &roles, trustor).await;
+            }
+            let trustee_user_id = self.trustee(trustee, password).await?;
+            let roles = &names(&self.settings.roles);
+            let optional_roles = &names(&self.settings.optional_roles);
+            let spec = trust::Spec { trustee: &trustee_user_id, roles, optional_roles };
+            let trust_id = trust::delegate(&requester, spec).await.map_err(|error| {
+                Error::from_openstack("failed to create a trust with the requesting user's token", &error)
             })?;
-            let session = |token: Secret| {
-                Session::guest(&self.settings.auth_url, token, None, Arc::clone(&self.transport))
-            };
-            let roles: Vec<&str> = self.settings.roles.iter().map(String::as_str).collect();
-            let requester = session(Secret::new(token));
-            let spec = trust::Spec { trustee: &trustee_user_id, roles: &roles };
-            let delegated = match trustor {
-                Some(trustor) => trust::delegate_for(&session(trustor.clone()), &requester, spec).await,
-                None => trust::delegate(&requester, spec).await,
-            };
-            let user =
-                if trustor.is_some() { "from the driver's user" } else { "with the requesting user's token" };
-            let trust_id = delegated.map_err(|error| {
-                Error::from_openstack(&format!("failed to create a trust {user}"), &error)
-            })?;
-            Ok(DelegatedTrust { trustee_user_id, trust_id })
+            Ok(DelegatedTrust { trustee_user_id, trust_id, ..DelegatedTrust::default() })
         })
         .await
+    }
+
+    async fn optional_roles(&self, token: &str) -> Result<Vec<String>, Error> {
+        let roles = self.optional_roles_of(&self.guest(Secret::new(token))).await;
+        roles.map_err(|error| Error::from_openstack("failed to read the requester's roles", &error))
+    }
+
+    async fn delegate_deferred(
+        &self,
+        trustee: &str,
+        password: &str,
+        optional_roles: &[String],
+        trustor: &Token,
+    ) -> Result<DelegatedTrust, Error> {
+        with_timeout(async {
+            let trustee_user_id = self.trustee(trustee, password).await?;
+            let roles = &names(&self.settings.roles);
+            let spec =
+                trust::Spec { trustee: &trustee_user_id, roles, optional_roles: &names(optional_roles) };
+            let delegated = trust::delegate_as_service(&self.guest(trustor.clone()), spec).await;
+            let trust_id = delegated.map_err(|error| Error::from_openstack(FROM_DRIVER, &error))?;
+            Ok(DelegatedTrust { trustee_user_id, trust_id, ..DelegatedTrust::default() })
+        })
+        .await
+    }
+
+    async fn exempt_trustees(&self) -> Result<usize, Error> {
+        self.exempt().await.map_err(|error| Error::from_openstack("failed to update the trustees", &error))
     }
 
     async fn revoke(&self, trustee: &str) -> Result<(), Error> {
@@ -206,6 +288,10 @@ impl Trusts for Keystone {
         })
         .await
     }
+}
+
+fn names(roles: &[String]) -> Vec<&str> {
+    roles.iter().map(String::as_str).collect()
 }
 
 /// Runs `call` with a timeout.

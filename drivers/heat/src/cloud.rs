@@ -168,7 +168,8 @@ pub(super) fn transport_error(error: openstack_client::Error) -> Error {
             Error::Busy { reason: message, retry_after: OVERLOAD_BACKOFF }
         }
         Cause::Refused { status: 500..=599, .. } => Error::Broken(message),
-        Cause::Credentials(_) => Error::Refused(format!("drivers.heat: {message}")),
+        Cause::Rejected(_) if error.is_transient() => Error::Broken(format!("drivers.heat: {message}")),
+        Cause::Credentials(_) | Cause::Rejected(_) => Error::Refused(format!("drivers.heat: {message}")),
         Cause::Refused { .. } | Cause::NoEndpoint { .. } | Cause::Settings(_) => Error::Refused(message),
     }
 }

@@ -55,7 +55,8 @@ impl Projects {
             return list(Arc::clone(&self.own)).await;
         }
         let deadline = Instant::now() + SWEEP_TIME;
-        let ids = keystone::own_projects(&self.own.cloud.session).await.map_err(transport_error)?;
+        let projects = keystone::own_projects(&self.own.cloud.session).await.map_err(transport_error)?;
+        let ids = projects.into_iter().map(|project| project.id).collect();
         self.sweep.advance(ids, deadline, |id| list(self.for_tenant(id))).await
     }
 

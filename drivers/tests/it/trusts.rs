@@ -74,6 +74,7 @@ impl Cloud {
             public_url: Some("http://public:5000/".to_owned()),
             administrator: by_password(User::Id(keeper), "pw", Scope::Domain(DomainRef::Id(trustees))),
             roles: vec!["member".to_owned()],
+            optional_roles: vec!["reader".to_owned(), "nobody-has-this".to_owned()],
             authorities: None,
         });
         (trusts.unwrap(), self.make("project", json!({ "name": "alpha", "domain_id": "default" })).await)

@@ -206,37 +206,46 @@ declare! {
     /// A mirror that has the add-ons' images under the names of magnum-cluster-api, usually the same as `container_infra_prefix`.
     MAGNUM_CLUSTER_API_PREFIX = "magnum_cluster_api_prefix", Registry, CloudKubernetes, Live;
     /// The chart of the add-on `flannel`.
-    FLANNEL_TAG = "flannel_tag", Tag, CloudKubernetes, Live;
+    FLANNEL_TAG = "flannel_tag", Tag, CloudKubernetes, Live, condition: Some(FLANNEL_CHART);
     /// The chart of the add-on `calico`.
-    CALICO_TAG = "calico_tag", Tag, CloudKubernetes, Live;
+    CALICO_TAG = "calico_tag", Tag, CloudKubernetes, Live, condition: Some(CALICO_CHART);
     /// The chart of the add-on `cilium`.
-    CILIUM_TAG = "cilium_tag", Tag, CloudKubernetes, Live;
+    CILIUM_TAG = "cilium_tag", Tag, CloudKubernetes, Live, condition: Some(CILIUM_CHART);
     /// The chart of the add-on `metrics-server`.
-    METRICS_SERVER_CHART_TAG = "metrics_server_chart_tag", Tag, CloudKubernetes, Live;
+    METRICS_SERVER_CHART_TAG = "metrics_server_chart_tag", Tag, CloudKubernetes, Live, condition: Some(METRICS_SERVER);
     /// The image of the add-on `cloud-controller`.
-    CLOUD_PROVIDER_TAG = "cloud_provider_tag", Tag, CloudKubernetes, Live;
+    CLOUD_PROVIDER_TAG = "cloud_provider_tag", Tag, CloudKubernetes, Live, condition: Some(CLOUD_PROVIDER);
     /// The image of the add-on `keystone-auth`.
-    K8S_KEYSTONE_AUTH_TAG = "k8s_keystone_auth_tag", Tag, CloudKubernetes, Live;
+    K8S_KEYSTONE_AUTH_TAG = "k8s_keystone_auth_tag", Tag, CloudKubernetes, Live, condition: Some(KEYSTONE_AUTH);
     /// The image of the add-on `autoscaler`.
-    AUTOSCALER_TAG = "autoscaler_tag", Tag, CloudKubernetes, Live;
+    AUTOSCALER_TAG = "autoscaler_tag", Tag, CloudKubernetes, Live, condition: Some(AUTOSCALER);
     /// The image of the add-on `cinder-csi`.
-    CINDER_CSI_PLUGIN_TAG = "cinder_csi_plugin_tag", Tag, CloudKubernetes, Live;
+    CINDER_CSI_PLUGIN_TAG = "cinder_csi_plugin_tag", Tag, CloudKubernetes, Live, condition: Some(CINDER_CSI);
     /// The image of the attacher of `cinder-csi`.
-    CSI_ATTACHER_TAG = "csi_attacher_tag", Tag, CloudKubernetes, Live;
+    CSI_ATTACHER_TAG = "csi_attacher_tag", Tag, CloudKubernetes, Live, condition: Some(CINDER_CSI);
     /// The image of the liveness probe of `cinder-csi`.
-    CSI_LIVENESS_PROBE_TAG = "csi_liveness_probe_tag", Tag, CloudKubernetes, Live;
+    CSI_LIVENESS_PROBE_TAG = "csi_liveness_probe_tag", Tag, CloudKubernetes, Live, condition: Some(CINDER_CSI);
     /// The image of the node driver registrar of `cinder-csi`.
-    CSI_NODE_DRIVER_REGISTRAR_TAG = "csi_node_driver_registrar_tag", Tag, CloudKubernetes, Live;
+    CSI_NODE_DRIVER_REGISTRAR_TAG = "csi_node_driver_registrar_tag", Tag, CloudKubernetes, Live, condition: Some(CINDER_CSI);
     /// The image of the provisioner of `cinder-csi`.
-    CSI_PROVISIONER_TAG = "csi_provisioner_tag", Tag, CloudKubernetes, Live;
+    CSI_PROVISIONER_TAG = "csi_provisioner_tag", Tag, CloudKubernetes, Live, condition: Some(CINDER_CSI);
     /// The image of the resizer of `cinder-csi`.
-    CSI_RESIZER_TAG = "csi_resizer_tag", Tag, CloudKubernetes, Live;
+    CSI_RESIZER_TAG = "csi_resizer_tag", Tag, CloudKubernetes, Live, condition: Some(CINDER_CSI);
     /// The image of the snapshotter of `cinder-csi`.
-    CSI_SNAPSHOTTER_TAG = "csi_snapshotter_tag", Tag, CloudKubernetes, Live;
+    CSI_SNAPSHOTTER_TAG = "csi_snapshotter_tag", Tag, CloudKubernetes, Live, condition: Some(CINDER_CSI);
 }
 
 /// The labels that restrict access to the API.
 pub const API_RANGES: [Label; 2] = [MASTER_LB_ALLOWED_CIDRS, API_MASTER_LB_ALLOWED_CIDRS];
+
+/// The switches that an operator can turn on for all new clusters. Magnum's Cluster API drivers have them on.
+pub const DEFAULTABLE: [Label; 5] = [
+    AUTO_HEALING_ENABLED,
+    CINDER_CSI_ENABLED,
+    CLOUD_PROVIDER_ENABLED,
+    KEYSTONE_AUTH_ENABLED,
+    METRICS_SERVER_ENABLED,
+];
 
 const PORT_TYPES: &[&str] = &["normal", "direct", "direct-physical", "macvtap", "virtio-forwarder", "vdpa"];
 const AFFINITIES: &[&str] = &["soft-anti-affinity", "anti-affinity", "soft-affinity", "affinity", "none"];
@@ -246,7 +255,7 @@ const OWN_NETWORK: Condition = ("without `fixed_network`", |subject| subject.clu
 const BALANCERS: Condition =
     ("with `master_lb_enabled` on Octavia, or `cloud_provider_enabled`", |Subject { cluster, template }| {
         (cluster.master_lb_enabled && !crate::uses_keepalived(cluster))
-            || (template.coe == "kubernetes" && CLOUD_PROVIDER_ENABLED.is_on(&cluster.labels))
+            || (template.coe == "kubernetes" && CLOUD_PROVIDER_ENABLED.is_on_in(cluster))
     });
 const OIDC: Condition =
     ("with `oidc_issuer_url`", |subject| OIDC_ISSUER_URL.given(&subject.cluster.labels).is_some());
@@ -257,6 +266,22 @@ const NO_POOL: Condition = ("unless `calico_ipv4pool` or `cilium_ipv4pool` appli
 });
 const CALICO: Condition = ("with `network_driver=calico`", |subject| sets_pods(subject, CALICO_IPV4POOL));
 const CILIUM: Condition = ("with `network_driver=cilium`", |subject| sets_pods(subject, CILIUM_IPV4POOL));
+const FLANNEL_CHART: Condition =
+    ("with `flannel_chart_enabled`", |subject| FLANNEL_CHART_ENABLED.is_on_in(subject.cluster));
+const CALICO_CHART: Condition =
+    ("with `network_driver=calico`", |subject| subject.template.network_driver.as_deref() == Some("calico"));
+const CILIUM_CHART: Condition =
+    ("with `network_driver=cilium`", |subject| subject.template.network_driver.as_deref() == Some("cilium"));
+const METRICS_SERVER: Condition =
+    ("with `metrics_server_enabled`", |subject| METRICS_SERVER_ENABLED.is_on_in(subject.cluster));
+const CLOUD_PROVIDER: Condition =
+    ("with `cloud_provider_enabled`", |subject| CLOUD_PROVIDER_ENABLED.is_on_in(subject.cluster));
+const KEYSTONE_AUTH: Condition =
+    ("with `keystone_auth_enabled`", |subject| KEYSTONE_AUTH_ENABLED.is_on_in(subject.cluster));
+const AUTOSCALER: Condition =
+    ("with `auto_scaling_enabled`", |subject| AUTO_SCALING_ENABLED.is_on_in(subject.cluster));
+const CINDER_CSI: Condition =
+    ("with `cinder_csi_enabled`", |subject| CINDER_CSI_ENABLED.is_on_in(subject.cluster));
 
 fn sets_pods(Subject { cluster, template }: Subject<'_>, label: Label) -> bool {
     pod_range(&cluster.labels, template.network_driver.as_deref()).name == label.name
@@ -297,8 +322,8 @@ pub const IGNORED: &[(&str, &str)] = &[
         heapster_enabled cluster_basic_auth_secret cluster_root_domain_name"),
     ("Dashboard", "kube_dashboard_enabled kube_dashboard_version metrics_scraper_tag influx_grafana_dashboard_enabled"),
     ("Helm", "helm_client_tag helm_client_url helm_client_sha256 tiller_enabled tiller_namespace tiller_tag"),
-    ("Only in magnum-cluster-api", "api_server_tls_cipher_suites kubelet_tls_cipher_suites
-        boot_volume_availability_zone different_failure_domain dns_cluster_domain
+    ("Only in magnum-cluster-api", "api_server_tls_cipher_suites kubelet_tls_cipher_suites api_server_lb_flavor
+        api_server_lb_availability_zone boot_volume_availability_zone different_failure_domain dns_cluster_domain
         cilium_hubble_ui_enabled manila_csi_enabled manila_csi_plugin_tag manila_csi_share_network_id"),
     ("Only in magnum-capi-helm", "capi_helm_chart_version csi_cinder_allow_volume_expansion csi_cinder_availability_zone csi_cinder_fstype
         csi_cinder_reclaim_policy csi_cinder_volume_binding_mode etcd_blockdevice_size etcd_blockdevice_type etcd_blockdevice_volume_az

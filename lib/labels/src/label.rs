@@ -192,6 +192,14 @@ impl Label {
         matches!(self.boolean(labels), Ok(Some(true)))
     }
 
+    /// Whether a cluster has it on, by its label or else by the operator's default.
+    pub fn is_on_in(&self, cluster: &ClusterSpec) -> bool {
+        match self.given(&cluster.labels) {
+            Some(_) => self.is_on(&cluster.labels),
+            None => cluster.is_enabled_by_default(self.name),
+        }
+    }
+
     /// Returns the error for a value that is not as `expected`.
     pub fn invalid(&self, expected: impl fmt::Display) -> Invalid {
         Invalid(format!("label {} must be {expected}", self.name))

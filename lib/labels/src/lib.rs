@@ -97,6 +97,12 @@ pub fn honours(driver: &str, subject: Subject<'_>, setting: Setting<'_>) -> bool
     label.is_some_and(|label| label.drivers.include(driver, &subject.template.coe) && label.applies(subject))
 }
 
+/// Returns the requirement in words that alone keeps a label from having an effect with this driver.
+pub fn unmet_condition(driver: &str, subject: Subject<'_>, name: &str) -> Option<&'static str> {
+    let label = find(name).filter(|label| label.drivers.include(driver, &subject.template.coe))?;
+    label.condition.filter(|(_, is_met)| !is_met(subject)).map(|(words, _)| words)
+}
+
 /// The labels that must not be ignored silently. An empty value and a feature that is switched off ask for
 /// nothing.
 pub fn requested(labels: &Labels) -> impl Iterator<Item = (&str, &str)> {

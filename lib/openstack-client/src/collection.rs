@@ -12,6 +12,8 @@ use crate::{
     transport::HttpResponse,
 };
 
+const VERSION: HeaderName = HeaderName::from_static("openstack-api-version");
+
 /// The resources of one kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Collection {
@@ -94,7 +96,7 @@ impl Collection {
     /// scheduler hints.
     pub async fn create(self, session: &Session, resource: Value, mut body: Value) -> Result<String, Error> {
         body[self.key] = resource;
-        let response = self.send(session, Method::POST, self.path, Some(&body)).await?;
+        let response = self.post(session, &body).await?;
         let created: Value = read_at(self.target.name, &response, self.key)?;
         let id = created["id"].as_str().filter(|id| segment(id).is_some());
         id.map(str::to_owned).ok_or_else(|| invalid_response(self.target.name, "the new resource has no ID"))
@@ -128,9 +130,20 @@ impl Collection {
 
     /// Nova accepts tags for a new server from microversion 2.52 (Pike).
     fn headers(self) -> Vec<(HeaderName, HeaderValue)> {
-        let version =
-            (HeaderName::from_static("openstack-api-version"), HeaderValue::from_static("compute 2.52"));
+        let version = (VERSION, HeaderValue::from_static("compute 2.52"));
         if self.target.name == Target::NOVA.name { vec![version] } else { Vec::new() }
+    }
+
+    /// Nova refuses a port with a minimum bandwidth before microversion 2.72 (Stein), which older clouds lack.
+    async fn post(self, session: &Session, body: &Value) -> Result<HttpResponse, Error> {
+        if self.key == Self::SERVERS.key {
+            let version = [(VERSION, HeaderValue::from_static("compute 2.72"))];
+            let response = session.ask(self.target, Method::POST, self.path, Some(body), &version).await?;
+            if response.status != StatusCode::NOT_ACCEPTABLE {
+                return ensure_success(self.target.name, response);
+            }
+        }
+        self.send(session, Method::POST, self.path, Some(body)).await
     }
 
     async fn send(

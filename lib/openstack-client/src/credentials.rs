@@ -5,6 +5,8 @@ use std::fmt;
 use serde_json::{Value, json};
 use zeroize::Zeroize as _;
 
+use crate::account::Account;
+
 /// A secret string, redacted in `Debug` and zeroized on drop.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
@@ -123,6 +125,8 @@ pub enum Credentials {
         /// The scope of the token.
         scope: Scope,
     },
+    /// By the password of a service account.
+    Account(Account),
     /// By an application credential, which implies its project.
     Application {
         /// Its id.
@@ -151,12 +155,14 @@ pub enum Credentials {
 impl Credentials {
     /// Returns the same login for the project with this ID; `None` if it is bound to its own.
     pub fn in_project(&self, project: &str) -> Option<Self> {
-        let Self::Password { user, password, .. } = self else { return None };
-        Some(Self::Password {
-            user: user.clone(),
-            password: password.clone(),
-            scope: Scope::Project(project.to_owned()),
-        })
+        let scope = Scope::Project(project.to_owned());
+        match self {
+            Self::Password { user, password, .. } => {
+                Some(Self::Password { user: user.clone(), password: password.clone(), scope })
+            }
+            Self::Account(account) => Some(Self::Account(account.in_scope(scope))),
+            _ => None,
+        }
     }
 
     /// Returns the request body.
@@ -168,6 +174,11 @@ impl Credentials {
                     user.insert("password".to_owned(), json!(password.expose()));
                 }
                 (json!({ "methods": ["password"], "password": { "user": user } }), scope.body())
+            }
+            Self::Account(account) => {
+                let user = account.user().clone();
+                let password = account.password().first().clone();
+                return Self::Password { user, password, scope: account.scope().clone() }.body();
             }
             Self::Application { id, secret } => {
                 let body = json!({ "id": id, "secret": secret.expose() });

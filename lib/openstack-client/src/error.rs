@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::rejection::{Cause, Rejection};
+
 /// A failed request. Messages never contain tokens or secrets.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
@@ -51,6 +53,9 @@ pub enum Error {
     /// Keystone rejected the session's credentials or token.
     #[error("Keystone rejected the credentials: {0}")]
     Credentials(String),
+    /// Keystone refuses a service account.
+    #[error(transparent)]
+    Rejected(Rejection),
     /// The catalog has no such service.
     #[error("the service catalog has no endpoint for {service}{region} (interface {interface})")]
     NoEndpoint {
@@ -83,6 +88,8 @@ impl Error {
             | Self::TimedOut { .. }
             | Self::InvalidResponse { .. }
             | Self::Credentials(_) => true,
+            // An operator may be in the middle of changing the password.
+            Self::Rejected(rejection) => !matches!(rejection.cause, Cause::NoRole(_)),
             Self::Refused { status, .. } => *status >= 500 || *status == 429,
             Self::NoEndpoint { .. } | Self::Settings(_) => false,
         }

@@ -5,16 +5,16 @@ use serde::Deserialize;
 
 use crate::{
     error::Error,
-    session::{Session, Target, read},
-    token::{Envelope, Token},
+    session::{KNOWS_ACCESS_RULES, Session, Target, read},
+    token::{Envelope, Named, Token},
 };
 
 const SUBJECT: HeaderName = HeaderName::from_static("x-subject-token");
 
 /// Validates a user's token; `None` if it is unknown, expired or revoked, or its project is disabled.
 ///
-/// Sends `GET /v3/auth/tokens?nocatalog` with the session's own token. Keystone reports a token of an
-/// application credential with access rules as unknown, because we do not declare that we enforce them.
+/// Sends `GET /v3/auth/tokens?nocatalog` with the session's own token. The caller must enforce the
+/// token's [access rules](Token::access_rules).
 ///
 /// # Errors
 /// Fails if the request fails or Keystone rejects the session's own credentials.
@@ -34,7 +34,8 @@ pub async fn describe(session: &Session, subject: &str) -> Result<Option<Token>,
 async fn examine(session: &Session, subject: &str, path: &str) -> Result<Option<Token>, Error> {
     let Ok(mut value) = HeaderValue::try_from(subject) else { return Ok(None) };
     value.set_sensitive(true);
-    let response = session.ask(Target::KEYSTONE, Method::GET, path, None, &[(SUBJECT, value)]).await?;
+    let headers = [(SUBJECT, value), KNOWS_ACCESS_RULES];
+    let response = session.ask(Target::KEYSTONE, Method::GET, path, None, &headers).await?;
     let name = Target::KEYSTONE.name;
     match response.status {
         StatusCode::OK => read::<Envelope>(name, &response).map(|envelope| Some(envelope.token)),
@@ -51,18 +52,24 @@ async fn examine(session: &Session, subject: &str, path: &str) -> Result<Option<
     }
 }
 
-/// Returns the IDs of the enabled projects in which the session's user has a role: `GET /v3/auth/projects`.
+/// Returns the enabled projects in which the session's user has a role: `GET /v3/auth/projects`.
 ///
 /// # Errors
 /// Fails if the request fails or Keystone rejects the session's own credentials.
-pub async fn own_projects(session: &Session) -> Result<Vec<String>, Error> {
+pub async fn own_projects(session: &Session) -> Result<Vec<Named>, Error> {
     #[derive(Deserialize)]
     struct Project {
-        id: String,
+        #[serde(flatten)]
+        named: Named,
         enabled: bool,
     }
     let projects: Option<Vec<Project>> = session.find(Target::KEYSTONE, "/auth/projects", "projects").await?;
-    Ok(projects.into_iter().flatten().filter(|project| project.enabled).map(|project| project.id).collect())
+    Ok(projects
+        .into_iter()
+        .flatten()
+        .filter(|project| project.enabled)
+        .map(|project| project.named)
+        .collect())
 }
 
 /// Whether a project exists: `GET /v3/projects/{id}`. On 403 it is assumed to exist.

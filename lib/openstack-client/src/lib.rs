@@ -24,8 +24,10 @@
 //!
 //! Keystone v2 and version discovery are not supported.
 //!
-//! Reading order: `transport`, `credentials`, `token`, `catalog`, `session`, `keystone`; then any service.
+//! Reading order: `transport`, `credentials`, `token`, `catalog`, `session`, `account`, `keystone`; then any service.
 
+mod access_rule;
+mod account;
 pub mod barbican;
 mod catalog;
 pub mod cinder;
@@ -40,7 +42,9 @@ pub mod neutron;
 pub mod nova;
 pub mod octavia;
 mod page;
+mod password;
 mod profile;
+mod rejection;
 mod removal;
 mod session;
 mod subnets;
@@ -48,13 +52,18 @@ mod throttle;
 mod token;
 mod transport;
 pub mod trust;
+pub mod users;
 
+pub use access_rule::AccessRule;
+pub use account::Account;
 pub use catalog::{Catalog, Interface};
 pub use collection::Collection;
 pub use credentials::{Credentials, DomainRef, Scope, Secret, User};
 pub use error::Error;
 pub use key_store::KeyStore;
+pub use password::Password;
 pub use profile::{Environment, Profile};
+pub use rejection::{Cause as RejectionCause, Place, Rejection};
 pub use removal::Removal;
 pub use session::{Session, Target};
 pub use subnets::Subnets;

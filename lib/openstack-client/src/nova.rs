@@ -34,6 +34,18 @@ pub struct Flavor {
     /// Whether Nova refuses it for new servers.
     #[serde(rename = "OS-FLV-DISABLED:disabled", default)]
     pub is_disabled: bool,
+    /// False if only some projects may use it.
+    #[serde(rename = "os-flavor-access:is_public", default)]
+    pub is_public: Option<bool>,
+}
+
+/// Returns a flavor's extra specs.
+///
+/// # Errors
+/// Fails if the request to Nova fails.
+pub async fn extra_specs(session: &Session, flavor: &str) -> Result<BTreeMap<String, String>, Error> {
+    let path = format!("/flavors/{}/os-extra_specs", encoded(flavor));
+    Ok(session.find(Target::NOVA, &path, "extra_specs").await?.unwrap_or_default())
 }
 
 /// A server.

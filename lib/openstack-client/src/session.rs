@@ -18,6 +18,10 @@ use crate::{
 
 const TOKEN: HeaderName = HeaderName::from_static("x-auth-token");
 const SUBJECT: HeaderName = HeaderName::from_static("x-subject-token");
+const SERVICE_TOKEN: HeaderName = HeaderName::from_static("x-service-token");
+/// Tells Keystone that the sender enforces access rules. Otherwise it reports their tokens as unknown.
+pub(crate) const KNOWS_ACCESS_RULES: (HeaderName, HeaderValue) =
+    (HeaderName::from_static("openstack-identity-access-rules"), HeaderValue::from_static("1.0"));
 const REQUEST: HeaderName = HeaderName::from_static("x-openstack-request-id");
 
 /// A token is renewed this long before it expires, which exceeds the longest call.
@@ -76,9 +80,12 @@ pub struct Session {
     endpoint_override: Option<String>,
     request_id: Option<HeaderValue>,
     transport: Arc<dyn Transport>,
-    /// Locked while a token is fetched, so that concurrent callers share one request.
-    current: Mutex<Option<CachedToken>>,
+    service_token: Option<Secret>,
+    current: TokenCache,
 }
+
+/// Locked while a token is fetched, so that concurrent callers share one request.
+pub(crate) type TokenCache = Arc<Mutex<Option<CachedToken>>>;
 
 /// The source of a session's token.
 #[derive(Clone, Debug)]
@@ -92,7 +99,7 @@ enum TokenSource {
 }
 
 #[derive(Clone, Debug)]
-struct CachedToken {
+pub(crate) struct CachedToken {
     granted: Arc<Granted>,
     until: Instant,
 }
@@ -110,7 +117,11 @@ impl CachedToken {
 impl Session {
     /// Creates a session without contacting Keystone. `auth_url` may end in `/v3`.
     pub fn new(auth_url: &str, credentials: Credentials, transport: Arc<dyn Transport>) -> Self {
-        Self::of(auth_url, TokenSource::Own(credentials), None, transport)
+        let current = match &credentials {
+            Credentials::Account(account) => Arc::clone(&account.token),
+            _ => TokenCache::default(),
+        };
+        Self { current, ..Self::of(auth_url, TokenSource::Own(credentials), None, transport) }
     }
 
     /// Creates a short-lived session that acts with a user's token, and so with exactly that user's
@@ -154,7 +165,8 @@ impl Session {
             endpoint_override: None,
             request_id: None,
             transport,
-            current: Mutex::new(current),
+            service_token: None,
+            current: Arc::new(Mutex::new(current)),
         }
     }
 
@@ -170,6 +182,24 @@ impl Session {
     pub fn with_guest_token(&self, secret: Secret, known: Arc<Token>) -> Self {
         Self::guest(&self.auth_url, secret, Some(known), Arc::clone(&self.transport))
             .at(self.interface, self.region.clone())
+    }
+
+    /// Returns a session of the same user in the project with this ID; `None` if it is bound to its own.
+    pub fn in_project(&self, project: &str) -> Option<Self> {
+        let TokenSource::Own(credentials) = &self.source else { return None };
+        Some(self.with_credentials(credentials.in_project(project)?))
+    }
+
+    /// Lets a guest's token with access rules reach other services. They skip the rules for a request that a
+    /// service makes on a user's behalf, and recognize it by that service's token.
+    ///
+    /// # Errors
+    /// Fails if one of the two sessions has no valid token.
+    pub async fn on_behalf_of_user(mut self, service: &Self) -> Result<Self, Error> {
+        if self.granted().await?.token.access_rules().is_some() {
+            self.service_token = Some(service.granted().await?.secret.clone());
+        }
+        Ok(self)
     }
 
     /// Returns a session for another region, which starts with this one's token.
@@ -245,6 +275,7 @@ impl Session {
     async fn fetch(&self) -> Result<CachedToken, Error> {
         let asked = Instant::now();
         let (secret, token) = match &self.source {
+            TokenSource::Own(Credentials::Account(account)) => Box::pin(account.log_in(self)).await?,
             TokenSource::Own(credentials) => self.log_in(credentials).await?,
             TokenSource::Guest(secret) => (secret.clone(), self.validate_own(secret).await?),
             TokenSource::Static(_) => {
@@ -255,7 +286,7 @@ impl Session {
     }
 
     /// `POST /v3/auth/tokens`: 201, the token in `X-Subject-Token`.
-    async fn log_in(&self, credentials: &Credentials) -> Result<(Secret, Token), Error> {
+    pub(crate) async fn log_in(&self, credentials: &Credentials) -> Result<(Secret, Token), Error> {
         let body = Bytes::from(credentials.body().to_string());
         let request =
             self.request(&Method::POST, &format!("{}/auth/tokens", self.auth_url), Some(body), &[])?;
@@ -275,9 +306,9 @@ impl Session {
 
     /// Validates a token with itself to get its catalog: `GET /v3/auth/tokens`. Keystone returns 403 for a
     /// trust token with impersonation.
-    async fn validate_own(&self, secret: &Secret) -> Result<Token, Error> {
+    pub(crate) async fn validate_own(&self, secret: &Secret) -> Result<Token, Error> {
         let token = token_header(secret)?;
-        let headers = [(TOKEN, token.clone()), (SUBJECT, token)];
+        let headers = [(TOKEN, token.clone()), (SUBJECT, token), KNOWS_ACCESS_RULES];
         let request =
             self.request(&Method::GET, &format!("{}/auth/tokens", self.auth_url), None, &headers)?;
         let name = Target::KEYSTONE.name;
@@ -328,6 +359,9 @@ impl Session {
         let request = |endpoint: &str, token: &Secret| {
             let url = format!("{endpoint}{}{path}", target.version_prefix(endpoint));
             let mut all = vec![(TOKEN, token_header(token)?)];
+            if let Some(service_token) = &self.service_token {
+                all.push((SERVICE_TOKEN, token_header(service_token)?));
+            }
             all.extend_from_slice(headers);
             self.request(&method, &url, body.clone(), &all)
         };
@@ -344,11 +378,13 @@ impl Session {
             }
             self.invalidate(&granted).await;
             if !again {
-                return Err(Error::Credentials(format!(
-                    "{} answered 401: {}",
-                    target.name,
-                    response.message()
-                )));
+                let hint = if self.service_token.is_some() {
+                    " (it accepts access rules only if its operator has set keystone_authtoken.service_type)"
+                } else {
+                    ""
+                };
+                let message = response.message();
+                return Err(Error::Credentials(format!("{} answered 401: {message}{hint}", target.name)));
             }
             again = false;
         }

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::{catalog::Catalog, credentials::Secret};
+use crate::{access_rule::AccessRule, catalog::Catalog, credentials::Secret};
 
 /// A reference to a Keystone entity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -29,6 +29,9 @@ pub struct Owned {
     /// Its domain.
     #[serde(default)]
     pub domain: Named,
+    /// When a user's password expires, in Keystone's notation.
+    #[serde(default)]
+    pub password_expires_at: Option<String>,
 }
 
 /// The identity and scope of a token.
@@ -85,9 +88,29 @@ pub struct Application {
     /// Whether it is barred from creating credentials and trusts.
     #[serde(default)]
     pub restricted: bool,
+    /// The only requests that it may send, if it has such rules.
+    #[serde(default)]
+    pub access_rules: Option<Vec<AccessRule>>,
 }
 
 impl Token {
+    /// Returns one of its roles. Policies ignore the case of a role's name, and clouds differ in it.
+    pub fn role(&self, name: &str) -> Option<&Named> {
+        self.roles.iter().find(|role| role.name.eq_ignore_ascii_case(name))
+    }
+
+    /// Returns the access rules of its application credential.
+    pub fn access_rules(&self) -> Option<&[AccessRule]> {
+        self.application_credential.as_ref()?.access_rules.as_deref()
+    }
+
+    /// Whether its user has meant it to give no rights that outlast it or exceed its own.
+    pub fn is_limited(&self) -> bool {
+        let is_restricted =
+            self.application_credential.as_ref().is_some_and(|credential| credential.restricted);
+        is_restricted || self.access_rules().is_some() || self.trust.is_some()
+    }
+
     /// Returns the token's total lifetime.
     pub fn life(&self) -> Duration {
         Duration::try_from(self.expires_at.duration_since(self.issued_at)).unwrap_or_default()

@@ -19,6 +19,7 @@ use crate::{
     removal::Removal,
     session::{Session, Target, ensure_success, invalid_response, read_at},
     token::{Named, Token},
+    users,
 };
 
 const TARGET: Target = Target::KEYSTONE;
@@ -30,6 +31,22 @@ pub struct Spec<'a> {
     pub trustee: &'a str,
     /// Names of the delegated roles; keep them minimal.
     pub roles: &'a [&'a str],
+    /// Further roles, each of which is delegated if the trustor has it.
+    pub optional_roles: &'a [&'a str],
+}
+
+impl Spec<'_> {
+    /// Returns the roles for this trustor, as the cloud spells them.
+    fn roles_of<'a>(&'a self, trustor: &'a Token) -> Vec<&'a str> {
+        let spelt = |name: &str| trustor.role(name).map(|role| role.name.as_str());
+        // Keystone names a missing one.
+        let required = self.roles.iter().map(|name| spelt(name).unwrap_or(name));
+        let mut roles =
+            Vec::from_iter(required.chain(self.optional_roles.iter().filter_map(|name| spelt(name))));
+        roles.sort_unstable();
+        roles.dedup();
+        roles
+    }
 }
 
 #[derive(Debug, Deserialize)]
@@ -56,8 +73,8 @@ pub async fn trustee(
     name: &str,
     password: &Secret,
 ) -> Result<String, Error> {
-    let body = json!({ "user": { "name": name, "domain_id": domain, "password": password.expose() } });
-    let response = session.ask(TARGET, Method::POST, "/users", Some(&body), &[]).await?;
+    let fields = json!({ "name": name, "domain_id": domain, "password": password.expose() });
+    let response = users::write_exempt(session, Method::POST, "/users", fields).await?;
     if response.status != StatusCode::CONFLICT {
         return read_at::<Named>(TARGET.name, &ensure_success(TARGET.name, response)?, "user")
             .map(|user| user.id);
@@ -66,8 +83,11 @@ pub async fn trustee(
     let user = user.ok_or_else(|| {
         invalid_response(TARGET.name, "the trustee's name is taken, but no such user is listed")
     })?;
-    let body = json!({ "user": { "password": password.expose() } });
-    session.call(TARGET, Method::PATCH, &user_path(&user)?, Some(&body)).await?;
+    let fields = json!({ "password": password.expose() });
+    ensure_success(
+        TARGET.name,
+        users::write_exempt(session, Method::PATCH, &users::path(&user)?, fields).await?,
+    )?;
     // A new password revokes the tokens of the whole second in which it was set, those that are issued after
     // it included.
     tokio::time::sleep(Duration::from_secs(1)).await;
@@ -124,9 +144,7 @@ fn trusts_path(trustor: &str) -> String {
 
 async fn find_or_create(session: &Session, token: &Token, spec: Spec<'_>) -> Result<String, Error> {
     let trustor = token.user.id.as_str();
-    let project = token.project.as_ref().map(|project| project.id.as_str());
-    let project = project
-        .ok_or_else(|| Error::Settings("creating a trust requires a project-scoped token".to_owned()))?;
+    let project = project_of(token)?;
     // Do not also filter by trustee: Keystone would return the union.
     let found: Vec<Trust> = page::all(session, TARGET, &trusts_path(trustor), "trusts").await?;
     let fits = |trust: &Trust| {
@@ -134,62 +152,62 @@ async fn find_or_create(session: &Session, token: &Token, spec: Spec<'_>) -> Res
             && trust.project_id.as_deref() == Some(project)
             && trust.impersonation
     };
+    let roles = spec.roles_of(token);
     for trust in found.iter().filter(|trust| fits(trust)) {
-        if delegates(session, trust, spec.roles).await? {
+        if delegates(session, trust, &roles).await? {
             return Ok(trust.id.clone());
         }
     }
-    create(session, trustor, project, spec, true).await
+    create(session, token, spec, true).await
 }
 
-/// Creates a trust from the session's user, a service account, on behalf of `requester`, and returns its ID.
-/// The trust does not end with the requester's account, and its tokens are the trustee's, so they cannot act
-/// as the service account.
+/// Creates a trust from the session's user, a service account, and returns its ID. The trust does not end
+/// with a requester's account, and its tokens are the trustee's, so they cannot act as the service account.
 ///
 /// A repetition creates another trust, which is deleted with the trustee; a search would list the trusts of
 /// all clusters.
 ///
 /// # Errors
-/// 403 unless the requester could have delegated the same roles in the same project. Also fails if a request
-/// to Keystone does.
-pub async fn delegate_for(session: &Session, requester: &Session, spec: Spec<'_>) -> Result<String, Error> {
-    let own = &session.granted().await?.token;
-    let theirs = &requester.granted().await?.token;
-    let forbidden =
-        |message: String| Err(Error::Refused { service: TARGET.name.to_owned(), status: 403, message });
-    let Some(project) =
-        own.project.as_ref().filter(|own| theirs.project.as_ref().is_some_and(|theirs| theirs.id == own.id))
-    else {
-        return forbidden("the requester's token is not scoped to the cluster's project".to_owned());
+/// Fails if a request to Keystone does.
+pub async fn delegate_as_service(session: &Session, spec: Spec<'_>) -> Result<String, Error> {
+    create(session, &session.granted().await?.token, spec, false).await
+}
+
+/// Checks that a service account may delegate these roles in its token's project on behalf of `requester`.
+/// An unrestricted application credential is entitled, because it can create lasting credentials anyway.
+///
+/// # Errors
+/// 403 with the reason.
+pub fn check_requester(service: &Token, requester: &Token, roles: &[&str]) -> Result<(), Error> {
+    let project = |token: &Token| token.project.as_ref().map(|project| project.id.clone());
+    let message = if project(service).is_none() || project(service) != project(requester) {
+        "the requester's token is not scoped to the cluster's project".to_owned()
+    } else if let Some(role) = roles.iter().find(|role| requester.role(role).is_none()) {
+        format!("the requester lacks the role {role}, which the cluster's trust delegates")
+    } else if requester.is_limited() {
+        "this token may not create trusts; authenticate with a password, single sign-on, or an unrestricted \
+         application credential without access rules"
+            .to_owned()
+    } else {
+        return Ok(());
     };
-    if let Some(role) =
-        spec.roles.iter().find(|role| theirs.roles.iter().all(|granted| granted.name != **role))
-    {
-        return forbidden(format!(
-            "the requester lacks the role {role}, which the cluster's trust delegates"
-        ));
-    }
-    let is_limited = match &theirs.application_credential {
-        Some(credential) => credential.restricted || !may_list(requester).await?,
-        None => theirs.trust.is_some(),
-    };
-    if is_limited {
-        return forbidden(
-            "this token may not create trusts; authenticate with a password or single sign-on instead"
-                .to_owned(),
-        );
-    }
-    create(session, &own.user.id, &project.id, spec, false).await
+    Err(Error::Refused { service: TARGET.name.to_owned(), status: 403, message })
+}
+
+fn project_of(trustor: &Token) -> Result<&str, Error> {
+    let project = trustor.project.as_ref().map(|project| project.id.as_str());
+    project.ok_or_else(|| Error::Settings("creating a trust requires a project-scoped token".to_owned()))
 }
 
 async fn create(
     session: &Session,
-    trustor: &str,
-    project: &str,
+    token: &Token,
     spec: Spec<'_>,
     impersonation: bool,
 ) -> Result<String, Error> {
-    let roles: Vec<_> = spec.roles.iter().map(|role| json!({ "name": role })).collect();
+    let trustor = &token.user.id;
+    let project = project_of(token)?;
+    let roles = Vec::from_iter(spec.roles_of(token).into_iter().map(|role| json!({ "name": role })));
     let body = json!({ "trust": {
         "trustor_user_id": trustor, "trustee_user_id": spec.trustee, "project_id": project,
         "impersonation": impersonation, "allow_redelegation": false, "roles": roles,
@@ -228,9 +246,4 @@ async fn delegates(session: &Session, trust: &Trust, roles: &[&str]) -> Result<b
 async fn remove(session: &Session, path: &str) -> Result<Removal, Error> {
     let response = session.ask(TARGET, Method::DELETE, path, None, &[]).await?;
     Removal::of(TARGET, &response, Removal::Gone, &[])
-}
-
-fn user_path(id: &str) -> Result<String, Error> {
-    let id = segment(id).ok_or_else(|| invalid_response(TARGET.name, "a user has no id"))?;
-    Ok(format!("/users/{id}"))
 }

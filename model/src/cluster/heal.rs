@@ -59,7 +59,11 @@ pub(super) fn policy_at(cluster: &Cluster, cluster_version: u32) -> Option<u64> 
 }
 
 fn enabled(cluster: &Cluster) -> bool {
-    label(cluster, "auto_healing_enabled").is_some_and(|value| crate::defaults::boolean(&value) == Some(true))
+    let name = "auto_healing_enabled";
+    match label(cluster, name).filter(|value| !value.is_empty()) {
+        Some(value) => crate::defaults::boolean(&value) == Some(true),
+        None => cluster.wanted.is_enabled_by_default(name),
+    }
 }
 
 fn has_agent(cluster: &Cluster) -> bool {

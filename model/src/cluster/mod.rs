@@ -170,9 +170,18 @@ pub struct ClusterSpec {
     /// Absent in a cluster from before version 23, until its next upgrade.
     #[prost(message, optional, boxed, tag = "16")]
     pub own_labels: Option<Box<own_labels::OwnLabels>>,
+    /// The switches that count as true unless a label says otherwise. They are the operator's at the creation.
+    /// They are no labels, because Terraform replaces a cluster whose labels differ from its file's.
+    #[prost(string, repeated, tag = "17")]
+    pub enabled_by_default: Vec<String>,
 }
 
 impl ClusterSpec {
+    /// Whether the switch with this name is true if no label sets it.
+    pub fn is_enabled_by_default(&self, name: &str) -> bool {
+        self.enabled_by_default.iter().any(|enabled| enabled == name)
+    }
+
     /// Returns the labels as users see them.
     pub fn shown_labels(&self) -> Cow<'_, BTreeMap<String, String>> {
         own_labels::shown(&self.labels, self.own_labels.as_deref())

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::{
     cluster_secrets::{
-        BATCH, CertificateAuthority, ClusterSecrets, DataKey, Purpose, Secrets, Trust, Trustor, query,
+        BATCH, CertificateAuthority, ClusterSecrets, DataKey, DeferredTrust, Purpose, Secrets, Trust,
+        Trustor, query,
     },
     command::{DelegatedTrust, ProvisionerSecret, SecretsRotate},
     context::{Abort, CommandResult, Context, refuse},
@@ -150,19 +151,27 @@ pub(crate) fn delegate(
     Ok(secrets.trustor.clone())
 }
 
-/// Stores a new trust: as the active one if there is none, otherwise as pending.
+/// Stores a new trust: as the active one if there is none, otherwise as pending. Without a `trustor`, it is
+/// the deferred one.
 pub(crate) fn delegated(
     context: &mut Context<'_>,
     cluster: ClusterId,
-    trustor: Trustor,
+    trustor: Option<Trustor>,
     delegated: &DelegatedTrust,
 ) -> Result<(), Fault> {
-    if let Some(stored) = query::of(context.tables, cluster)? {
+    if let Some(mut stored) = query::of(context.tables, cluster)? {
+        let deferred = stored.deferred_trust.take().map(|deferred| deferred.password);
+        let Some(password) = trustor.map(|trustor| trustor.password).or(deferred) else { return Ok(()) };
+        if delegated.is_deferred {
+            let deferred = DeferredTrust { password, optional_roles: delegated.optional_roles.clone() };
+            put(context, ClusterSecrets { deferred_trust: Some(deferred), ..stored });
+            return Ok(());
+        }
         let trust = Trust {
             turn: stored.next_turn(),
             trustee_user_id: delegated.trustee_user_id.clone(),
             trust_id: delegated.trust_id.clone(),
-            password: trustor.password,
+            password,
         };
         let stored = if stored.trust.is_none() {
             ClusterSecrets { trust: Some(trust), ..stored }

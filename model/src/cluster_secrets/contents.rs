@@ -61,6 +61,7 @@ impl Contents {
             coming,
             trust,
             pending_trust,
+            deferred_trust,
             former_trust_ids: _,
             provisioner,
             cluster: _,
@@ -76,6 +77,8 @@ impl Contents {
             .map(|authority| (authority.purpose().field(), &mut authority.key));
         let trusts =
             trust.iter_mut().chain(pending_trust).map(|trust| (PASSWORD.to_owned(), &mut trust.password));
+        let trusts =
+            trusts.chain(deferred_trust.iter_mut().map(|trust| (PASSWORD.to_owned(), &mut trust.password)));
         let trustors = self.delegating.iter_mut().filter_map(|operation| operation.trustor.as_mut());
         let trustors = trustors.flat_map(|trustor| {
             [(TOKEN.to_owned(), &mut trustor.token), (PASSWORD.to_owned(), &mut trustor.password)]

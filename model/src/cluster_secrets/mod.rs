@@ -31,7 +31,7 @@ pub mod trust;
 pub mod warning;
 
 pub use contents::Contents;
-pub use trust::{Trust, Trustor};
+pub use trust::{DeferredTrust, Trust, Trustor};
 
 use crate::{id::ClusterId, record::Record, tables::table};
 
@@ -154,6 +154,9 @@ pub struct ClusterSecrets {
     /// deleted.
     #[prost(string, repeated, tag = "123")]
     pub former_trust_ids: Vec<String>,
+    /// Set instead of `trust` while no add-on needs one.
+    #[prost(message, optional, tag = "124")]
+    pub deferred_trust: Option<DeferredTrust>,
     /// Keys that the provisioner has generated for the nodes, encrypted as the field [`PROVISIONER`].
     #[prost(message, optional, tag = "220")]
     pub provisioner: Option<Encrypted>,

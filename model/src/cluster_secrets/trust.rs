@@ -55,9 +55,27 @@ pub struct Trust {
     pub password: Encrypted,
 }
 
+/// A trust that is not created until an add-on needs it. The driver's user then creates it without a
+/// requester's token, which a fleet upgrade does not have.
+#[derive(Clone, PartialEq, Message)]
+pub struct DeferredTrust {
+    /// The password for its trustee.
+    #[prost(message, required, tag = "1")]
+    pub password: Encrypted,
+    /// The optional roles that the cluster's user had.
+    #[prost(string, repeated, tag = "2")]
+    pub optional_roles: Vec<String>,
+}
+
 /// Returns the name of a cluster's trustee.
 pub fn trustee(cluster: ClusterId, turn: u32) -> String {
     format!("jeroboam-{cluster}-{turn}")
+}
+
+/// Whether a user's name is that of some cluster's trustee.
+pub fn is_trustee(name: &str) -> bool {
+    let cluster = name.strip_prefix("jeroboam-").and_then(|rest| rest.rsplit_once('-'));
+    cluster.is_some_and(|(cluster, _)| uuid::Uuid::try_parse(cluster).is_ok())
 }
 
 impl ClusterSecrets {

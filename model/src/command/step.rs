@@ -95,4 +95,10 @@ pub struct DelegatedTrust {
     /// The trust's ID.
     #[prost(string, tag = "2")]
     pub trust_id: String,
+    /// Set instead of the IDs if the cluster needs no trust yet.
+    #[prost(bool, tag = "3")]
+    pub is_deferred: bool,
+    /// The optional roles that a deferred trust will delegate.
+    #[prost(string, repeated, tag = "4")]
+    pub optional_roles: Vec<String>,
 }

@@ -227,12 +227,9 @@ fn update_trust(
     delegated: Option<&DelegatedTrust>,
 ) -> Result<(), Fault> {
     match delegated {
-        Some(delegated) if operation.open() => match operation.trustor.take() {
-            Some(trustor) => {
-                cluster_secrets::apply::delegated(context, operation.cluster, trustor, delegated)
-            }
-            None => Ok(()),
-        },
+        Some(delegated) if operation.open() => {
+            cluster_secrets::apply::delegated(context, operation.cluster, operation.trustor.take(), delegated)
+        }
         None if operation.kind() == Kind::ClusterCredentials => {
             cluster_secrets::apply::activate_trust(context, operation.cluster)
         }

@@ -84,8 +84,11 @@ fn done(delegated: Option<DelegatedTrust>) -> StepEnd {
 
 /// The step that creates a trust.
 fn delegate(world: &mut World, at: (u128, u64), trust: &str) {
-    let delegated =
-        DelegatedTrust { trustee_user_id: format!("user of {trust}"), trust_id: trust.to_owned() };
+    let delegated = DelegatedTrust {
+        trustee_user_id: format!("user of {trust}"),
+        trust_id: trust.to_owned(),
+        ..DelegatedTrust::default()
+    };
     step(world, at, "trust.lend", done(Some(delegated)));
 }
 

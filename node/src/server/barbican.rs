@@ -63,7 +63,7 @@ impl KeyError {
 impl From<openstack_client::Error> for KeyError {
     fn from(error: openstack_client::Error) -> Self {
         let fix = match &error {
-            openstack_client::Error::Credentials(_) => {
+            openstack_client::Error::Credentials(_) | openstack_client::Error::Rejected(_) => {
                 "correct the user, its password and its project (or the application credential) in [keystone]"
             }
             openstack_client::Error::NoEndpoint { .. } => {
@@ -81,7 +81,9 @@ impl From<openstack_client::Error> for KeyError {
             _ => "check that Keystone and Barbican are up and reachable from this host",
         };
         // Retrying a wrong password would lock the account.
-        let transient = error.is_transient() && !matches!(error, openstack_client::Error::Credentials(_));
+        let is_refused =
+            matches!(error, openstack_client::Error::Credentials(_) | openstack_client::Error::Rejected(_));
+        let transient = error.is_transient() && !is_refused;
         Self { problem: error.to_string(), fix, transient }
     }
 }

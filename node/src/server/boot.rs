@@ -354,6 +354,9 @@ fn api_settings(config: &Config) -> api::Settings {
         console: config.api.console,
         reach: config.api.reach.clone(),
         trusts: config.drivers.trusts.is_some(),
+        trust_roles: config.drivers.trusts.as_ref().map(|trusts| trusts.roles.clone()).unwrap_or_default(),
+        trust_demand: Some(Arc::new(config.drivers.clone())),
+        enabled_by_default: config.enabled_by_default.clone(),
         catalog: drivers::CATALOG,
         auth_uri: config.keystone.as_ref().map_or(defaults.auth_uri, |keystone| keystone.advertised.clone()),
         ..defaults

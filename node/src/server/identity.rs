@@ -42,11 +42,17 @@ pub(crate) fn session(keystone: &config::Keystone) -> Result<Session, Error> {
 
 /// Like [`session`], with a custom request timeout.
 fn session_with_timeout(keystone: &config::Keystone, wait: Duration) -> Result<Session, Error> {
-    let limits = openstack_client::Limits { whole: wait, connect: wait, bytes: MAX_RESPONSE_BYTES };
-    let wire = HttpTransport::new(limits, keystone.authorities.as_deref())
-        .map_err(|error| config::Error(format!("keystone.cafile: {error}")))?;
-    let session = Session::new(&keystone.auth_url, keystone.credentials.clone(), Arc::new(wire));
+    let wire = transport(wait, keystone.authorities.as_deref(), "keystone.cafile")?;
+    let session = Session::new(&keystone.auth_url, keystone.credentials.clone(), wire);
     Ok(session.at(keystone.interface, keystone.region.clone()))
+}
+
+/// `key` is the setting that names the `authorities`.
+fn transport(wait: Duration, authorities: Option<&[u8]>, key: &str) -> Result<Arc<HttpTransport>, Error> {
+    let limits = openstack_client::Limits { whole: wait, connect: wait, bytes: MAX_RESPONSE_BYTES };
+    let wire =
+        HttpTransport::new(limits, authorities).map_err(|error| config::Error(format!("{key}: {error}")))?;
+    Ok(Arc::new(wire))
 }
 
 /// Builds the client that validates referenced resources in Keystone's cloud, if lookups are enabled.
@@ -55,8 +61,27 @@ fn session_with_timeout(keystone: &config::Keystone, wait: Duration) -> Result<S
 /// Fails if the CA certificates cannot be parsed.
 pub(crate) fn lookups(config: &Config) -> Result<Option<Arc<Lookups>>, Error> {
     let (Some(keystone), Some(settings)) = (&config.keystone, &config.lookups) else { return Ok(None) };
-    let settings = api::LookupSettings { grace: keystone.settings.grace, ..settings.clone() };
-    Ok(Some(Arc::new(Lookups::new(session_with_timeout(keystone, settings.wait)?, settings))))
+    let settings = api::LookupSettings {
+        grace: keystone.settings.grace,
+        keystone_wait: keystone.settings.wait,
+        ..settings.clone()
+    };
+    let wait = settings.wait.max(settings.keystone_wait);
+    let drivers = [
+        (drivers_openstack::NAME, config.drivers.openstack.as_ref().map(|driver| &driver.cloud)),
+        ("heat", config.drivers.heat.as_ref()),
+    ];
+    // Names mean the resources of the region in which clusters are built.
+    let of_driver = drivers.iter().find_map(|(_, cloud)| (*cloud)?.region.clone());
+    let region = of_driver.or_else(|| keystone.region.clone());
+    let mut lookups =
+        Lookups::new(session_with_timeout(keystone, wait)?.at(keystone.interface, region), settings);
+    for (name, cloud) in drivers {
+        let Some(cloud) = cloud.filter(|cloud| cloud.tenant_projects) else { continue };
+        let wire = transport(wait, cloud.authorities.as_deref(), &format!("drivers.{name}.ca_file"))?;
+        lookups = lookups.with_driver(name, Session::new(&cloud.auth_url, cloud.credentials.clone(), wire));
+    }
+    Ok(Some(Arc::new(lookups)))
 }
 
 /// Loads the access policy.

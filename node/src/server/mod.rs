@@ -42,3 +42,4 @@ mod shutdown;
 mod signals;
 mod systemd;
 mod telemetry;
+mod trustees;

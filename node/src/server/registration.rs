@@ -73,7 +73,8 @@ pub(crate) async fn run(
             }
             join.finish();
         };
-        tokio::join!(promotion, follow_engine(&handle, &registry, record));
+        let trustees = super::trustees::exempt(&handle, &registry);
+        tokio::join!(promotion, follow_engine(&handle, &registry, record), trustees);
     };
     tokio::select! {
         () = work => {}

@@ -187,7 +187,7 @@ async fn doctor_guides_the_trustee_domain_setup() {
     let user =
         keystone.make("user", json!({"name": "warden", "password": password, "domain_id": domain})).await;
     keystone.grant(&format!("domains/{domain}"), &user, "member").await;
-    says("mend", &format!("openstack role add --domain {word} --user {user} admin"));
-    keystone.grant(&format!("domains/{domain}"), &user, "admin").await;
+    says("mend", &format!("openstack role add --domain {word} --user {user} manager"));
+    keystone.grant(&format!("domains/{domain}"), &user, "manager").await;
     says("good", "");
 }

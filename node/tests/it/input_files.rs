@@ -27,7 +27,7 @@ fn resaved_secrets_keep_their_value() {
     let config = Config::load(&Sources { file: Some(file), ..Sources::default() }).unwrap();
     assert_eq!(config.cluster.token.unwrap().expose(), "pä ss");
     assert!(
-        matches!(config.keystone.unwrap().credentials, Credentials::Password { password, .. } if password.expose() == "pä ss")
+        matches!(config.keystone.unwrap().credentials, Credentials::Account(account) if account.password().first().expose() == "pä ss")
     );
 }
 

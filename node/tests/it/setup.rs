@@ -200,7 +200,8 @@ fn magnum_s_endpoint_is_replaced_only_on_request() {
     site.start();
     let report = site.run("");
     assert!(
-        report["actions"][0].as_str().unwrap().ends_with("volumes of 20 GB and a load balancer"),
+        report["actions"][0].as_str().unwrap().ends_with(
+"volumes of 20 GB and a load balancer; its labels are cloud_provider_enabled=true, cinder_csi_enabled=true"),
         "{report}"
     );
     assert!(report["notes"].to_string().contains("--replace-endpoint"), "{report}");
@@ -298,6 +299,81 @@ fn a_later_run_names_the_options_that_it_does_not_apply() {
         assert!(notes.contains(part), "{part}: {notes}");
     }
     assert!(!notes.contains("os_distro"), "{notes}");
+}
+
+#[test]
+fn a_strict_cloud_is_read_instead_of_assumed() {
+    let site = Site::new();
+    site.backend.cloud(|cloud| {
+        cloud.identity.passwords_have_expired = true;
+        let admin = cloud.resources.find_mut("users", "admin").unwrap();
+        admin["roles"] = json!(["Admin"]);
+        admin["options"] = json!({"ignore_password_expiry": true});
+        let resources = &mut cloud.resources;
+        resources.all("roles").clear();
+        for name in ["Admin", "Member", "manager"] {
+            resources.add("roles", json!({"name": name}));
+        }
+        for (name, description) in [("customers", "a shop"), ("heat", "Heat stack user project")] {
+            let domain = resources.add("domains", json!({"name": name}));
+            resources.add("projects", json!({"domain_id": domain["id"], "description": description}));
+        }
+        let small = |name| json!({"name": name, "vcpus": 2, "ram": 4096, "disk": 20});
+        let [mut private, mut gpu] = ["private", "gpu"].map(small);
+        private["os-flavor-access:is_public"] = false.into();
+        gpu["extra_specs"] = json!({"resources:VGPU": "1"});
+        for flavor in [private, gpu] {
+            resources.add("flavors", flavor);
+        }
+        *resources.all("providers") = vec![json!({"name": "ovn"})];
+    });
+    let report = site.run(&site.first_options()).to_string();
+    for part in [
+        "the role Member in all projects of the domain customers",
+        "give trustee_admin the role manager",
+        "the flavor medium",
+        "octavia_provider=ovn, cloud_provider_enabled=true",
+    ] {
+        assert!(report.contains(part), "{part}: {report}");
+    }
+    assert!(!report.contains("domain heat") && !report.contains("the role Admin"), "{report}");
+
+    // As an earlier release has left its user, on a cloud that has gained a domain since.
+    site.backend.cloud(|cloud| {
+        let user = cloud.resources.all("users").iter_mut().find(|user| user["name"] == "jeroboam").unwrap();
+        user["options"] = json!({});
+        let domain = cloud.resources.add("domains", json!({"name": "late comers"}));
+        cloud.resources.add("projects", json!({"domain_id": domain["id"]}));
+    });
+    let report = site.run("");
+    assert_eq!(report["actions"], json!(["exempt jeroboam from password expiry and lockout"]));
+    assert!(report["notes"].to_string().contains("add --domain 'late comers'"), "{report}");
+}
+
+#[test]
+fn an_older_keystone_needs_the_role_admin_and_another_domain_can_hold_the_user() {
+    let site = Site::new();
+    let domain = site.backend.cloud(|cloud| {
+        cloud.quirks.insert(Quirk::NoDomainManager);
+        cloud.resources.add("roles", json!({"name": "manager"}));
+        cloud.resources.add("domains", json!({"name": "services"}))
+    });
+    let report = site
+        .run(&format!("{} --user-domain services --cloud-addons false", site.first_options()))
+        .to_string();
+    assert!(
+        report.contains("give trustee_admin the role admin") && report.contains("manage the whole cloud"),
+        "{report}"
+    );
+    assert!(
+        report.contains("create the user jeroboam in the domain services") && !report.contains("_enabled"),
+        "{report}"
+    );
+    let config = fs::read_to_string(site.path("site/etc/jeroboam.toml")).unwrap();
+    assert!(
+        config.contains(&format!("user_domain_id = {}", domain["id"]))
+            && config.contains("user_domain = \"services\"")
+    );
 }
 
 #[test]
@@ -409,10 +485,13 @@ fn a_failed_login_or_list_of_projects_is_no_missing_role() {
 #[test]
 fn a_trial_names_each_failure_and_leaves_nothing() {
     let mut site = Site::new();
-    site.run(&site.first_options());
+    site.run(&format!("{} --cloud-addons false", site.first_options()));
     site.start();
     assert_eq!(site.trial_with(&[])[0]["found"], "there is no public template for Kubernetes");
     site.run("");
+    let refused = site.trial().args(["--trial-project", "other"]).output().unwrap();
+    let refused = String::from_utf8_lossy(&refused.stdout);
+    assert!(refused.contains("openstack role add --user jeroboam --project other member"), "{refused}");
     let resources = || {
         ["servers", "networks", "subnets", "routers", "ports", "floatingips", "security_groups"]
             .map(|kind| site.list(kind))

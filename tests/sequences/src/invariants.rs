@@ -286,6 +286,7 @@ impl Run {
             counts().sum::<usize>() != site.masters().count()
                 || counts().max() > counts().min().map(|min| min + 1)
         };
+        let needs_trust = label("cinder_csi_enabled") == "true";
         let claims = [
             (
                 is_complete && site.masters().count() > 1 && zones.is_some_and(is_uneven),
@@ -321,6 +322,13 @@ impl Run {
             (
                 is_complete && site.masters().any(|master| template["image_id"] != master.image),
                 "the template is wrong",
+            ),
+            (
+                is_complete
+                    && needs_trust
+                    && site.adoption.is_none()
+                    && site.cloud.resources.list("trusts").is_empty(),
+                "an add-on lacks its trust",
             ),
         ];
         Ok(site

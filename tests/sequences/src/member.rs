@@ -178,7 +178,14 @@ impl Installation {
         let auth_url = AUTH_URL.to_owned();
         let roles = vec!["member".to_owned()];
         trust::Keystone::with_transport(
-            trust::Settings { auth_url, public_url: None, administrator, roles, authorities: None },
+            trust::Settings {
+                auth_url,
+                public_url: None,
+                administrator,
+                roles,
+                optional_roles: Vec::new(),
+                authorities: None,
+            },
             self.site.clone(),
         )
     }

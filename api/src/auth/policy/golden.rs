@@ -75,6 +75,7 @@ impl Who {
             roles: self.roles,
             is_admin_project: self.is_admin_project,
             trust_id: self.trust_id,
+            ..Caller::default()
         }
     }
 }

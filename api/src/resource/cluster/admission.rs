@@ -109,6 +109,7 @@ pub(super) fn create(
             None => Ok(()),
         })?;
     }
+    ignored.extend(idle_labels(call, driver, subject));
     for field in cluster_fields(subject) {
         if ignores(call, driver, subject, Setting::Field(field)) {
             ignored.push(format!("field {field}"));
@@ -430,24 +431,31 @@ pub(super) fn upgrade(
     let changed = changed(&from.labels, &to.labels);
     validate_labels(&changed)?;
     snapshot_schedule(call, driver, &changed)?;
+    // A template may bring a label together with the one that it needs.
+    let mut relabelled = cluster.wanted.clone();
+    model::cluster::upgrade::relabel(&mut relabelled, from, to, true);
+    let subject = Subject { cluster: &relabelled, template: from };
     let mut ignored = Vec::new();
     for (name, value) in labels::requested(&changed) {
         let is_followed = follows_labels || name == "kube_tag";
         let applies = name == "auto_healing_enabled"
             || (is_followed && !ignores(call, driver, subject, Setting::Label(name)));
         if !applies {
-            ignored.push(ignored_label(name, value, "in an upgrade")?);
+            let entry = ignored_label(name, value, "in an upgrade")?;
+            ignored.push(if is_followed { with_condition(entry, driver, subject, name) } else { entry });
         }
     }
     let fields = set(template_fields(from, to)).chain(set(inherited_fields(from, to)));
-    ignored.extend(fields.map(|field| format!("field {field}")));
+    let (proxies, fields): (Vec<_>, Vec<_>) =
+        fields.partition(|field| follows_labels && field.ends_with("_proxy"));
+    ignored.extend(fields.iter().map(|field| format!("field {field}")));
 
     let mut warnings = Vec::new();
     if !ignored.is_empty() {
         warnings.push(format!("no effect in an upgrade: {}", ignored.join(", ")));
     }
-    let changes_labels = labels::requested(&changed).next().is_some();
-    if follows_labels && changes_labels && from.image_id == to.image_id {
+    let changes_settings = labels::requested(&changed).next().is_some() || !proxies.is_empty();
+    if follows_labels && changes_settings && from.image_id == to.image_id {
         let warning = "both templates have the same image, so running nodes keep the settings that they \
                        have booted with";
         warnings.push(warning.to_owned());
@@ -493,10 +501,53 @@ fn ignored_labels<'l>(
             ignored
                 .push(format!("label {name} (it is newer than this cluster; see docs/reference/labels.md)"));
         } else {
-            ignored.push(ignored_label(name, value, &format!("with driver {driver}"))?);
+            let entry = ignored_label(name, value, &format!("with driver {driver}"))?;
+            ignored.push(with_condition(entry, driver, subject, name));
         }
     }
     Ok(ignored)
+}
+
+/// Adds what a label lacks, if this driver would honour it otherwise.
+fn with_condition(entry: String, driver: &str, subject: Subject<'_>, name: &str) -> String {
+    match labels::unmet_condition(driver, subject, name) {
+        Some(condition) => format!("{entry} (it applies only {})", condition.replace('`', "")),
+        None => entry,
+    }
+}
+
+/// Names the labels that lack the setting which they refine. They have no [condition](labels::Condition),
+/// because node groups can add that setting, and because the digests of existing nodes include them.
+fn idle_labels(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> Vec<String> {
+    let cluster = subject.cluster;
+    let is_positive = |label: labels::Label| label.number(&cluster.labels).is_ok_and(|number| number > 0);
+    let has_docker_volume = cluster.docker_volume_size.is_some_and(|size| size > 0);
+    // Horizon always sends false, which is harmless unless the masters have floating IPs themselves.
+    let is_misleading =
+        labels::MASTER_LB_FLOATING_IP_ENABLED.is_on(&cluster.labels) != cluster.floating_ip_enabled;
+    let refinements = [
+        (labels::BOOT_VOLUME_TYPE, "boot_volume_size", is_positive(labels::BOOT_VOLUME_SIZE)),
+        (labels::ETCD_VOLUME_TYPE, "etcd_volume_size", is_positive(labels::ETCD_VOLUME_SIZE)),
+        (labels::DOCKER_VOLUME_TYPE, "docker_volume_size", has_docker_volume),
+        (
+            labels::ETCD_SNAPSHOT_RETENTION,
+            "etcd_snapshot_interval",
+            is_positive(labels::ETCD_SNAPSHOT_INTERVAL),
+        ),
+        (
+            labels::MASTER_LB_FLOATING_IP_ENABLED,
+            "master_lb_enabled; floating_ip_enabled decides whether the API is public",
+            cluster.master_lb_enabled || !is_misleading,
+        ),
+    ];
+    let mut idle = Vec::new();
+    for (label, refined, is_there) in refinements {
+        let is_given = label.given(&cluster.labels).is_some();
+        if is_given && !is_there && !ignores(call, driver, subject, Setting::Label(label.name)) {
+            idle.push(format!("label {} (it applies only with {refined})", label.name));
+        }
+    }
+    idle
 }
 
 fn ignored_label(name: &str, value: &str, context: &str) -> Result<String, Error> {
@@ -510,6 +561,7 @@ fn ignored_label(name: &str, value: &str, context: &str) -> Result<String, Error
         ("auto_healing_controller", "magnum-auto-healer") => {
             format!("label {name} (no agent is installed; auto_healing_enabled alone decides)")
         }
+        ("api_server_lb_flavor", _) => format!("label {name} (use master_lb_flavor)"),
         ("availability_zone", _) => format!("label {name} (it selects only the owning member's zone)"),
         _ => format!("label {name}"),
     })

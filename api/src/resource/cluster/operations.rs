@@ -186,6 +186,10 @@ async fn prepare_create(
 ) -> Result<PreparedCreate, Error> {
     let (mut command, details, template) = compose_create(call, &*reading.view, request)
         .map_err(|error| error.reclassify(Class::Missing, missing))?;
+    let has_trustor = command.secrets.as_ref().is_some_and(|secrets| secrets.trustor.is_some());
+    let subject = Subject { cluster: &command.spec, template: &template.spec };
+    let creates_trust =
+        has_trustor && trust::is_created_at_once(call, &*reading.view, &command.driver, subject)?;
     // Lookups can be slow; do not keep the snapshot meanwhile.
     drop(reading);
     if let Some(development) = &call.app.settings.development {
@@ -213,7 +217,7 @@ async fn prepare_create(
         lookup::Candidate { ids: Some(&facts.ids), ..admission::candidate(call, &details.cluster, subject) };
     let nodes = command.node_count.saturating_add(command.master_count);
     Box::pin(lookup::in_new_cluster(call, candidate, nodes)).await?;
-    trust::check_caller(call, command.secrets.as_ref()).await?;
+    Box::pin(trust::check_creation(call, &command.driver, creates_trust)).await?;
     if driver::creates_servers(call, &command.driver) && facts.ids != ResolvedIds::default() {
         command.resolved = Some(Box::new(facts.ids));
     }
@@ -244,6 +248,9 @@ fn compose_create(
     let mut spec = inherit(call, request, &template, spec_version);
     if model::meta::cluster_version(view)? < OWN_LABELS {
         spec.own_labels = None;
+    } else {
+        spec.enabled_by_default =
+            enabled_by_default(call, &driver, Subject { cluster: &spec, template: &template.spec });
     }
     if matches!(template.spec.coe.as_str(), "swarm" | "swarm-mode") {
         let version = model::meta::cluster_version(view)?;
@@ -259,7 +266,7 @@ fn compose_create(
     let master_group = NodeGroupId::new(call.uuid());
     let operation = OperationId::new(call.uuid());
     let cas = encrypt::initial_cas(call, view, id, &template.spec.coe)?;
-    let secrets = trust::first(call, id, &driver, cas)?;
+    let secrets = trust::first(call, id, &driver, subject, cas)?;
     let command = ClusterCreate {
         id,
         template_id: template.id,
@@ -294,6 +301,13 @@ fn compose_create(
     Ok((command, ClusterDetails { cluster, inherited, ..ClusterDetails::default() }, template))
 }
 
+/// Returns those of the operator's default switches that have an effect on this cluster.
+fn enabled_by_default(call: &Call<'_>, driver: &str, subject: Subject<'_>) -> Vec<String> {
+    let Some(driver) = driver::capabilities(call, driver) else { return Vec::new() };
+    let defaults = call.app.settings.enabled_by_default.iter();
+    defaults.filter(|name| driver.honours(subject, model::driver::Setting::Label(name))).cloned().collect()
+}
+
 /// Overlays the request on the template's defaults.
 fn inherit(call: &Call<'_>, request: CreateRequest, template: &Template, version: u32) -> ClusterSpec {
     let parent = &template.spec;
@@ -318,6 +332,7 @@ fn inherit(call: &Call<'_>, request: CreateRequest, template: &Template, version
         merge_labels: request.merge_labels,
         created_version: version,
         label_version: version,
+        enabled_by_default: Vec::new(),
     }
 }
 
@@ -343,6 +358,7 @@ pub(super) async fn update(
         call.check_revision(details.cluster.revision)?;
         let patch = change(&details)?;
         let command = update_command(call, &*reading.view, &details, patch).await?;
+        Box::pin(trust::check_request(call, &*reading.view, &details.cluster, None, Some(&command))).await?;
         obstacles::check(call, &reading, &details.cluster, &command).await?;
         if call.options.dry_run {
             return previewed(call, &reading, details.cluster.id, command);
@@ -429,9 +445,11 @@ pub(crate) async fn act<R: Into<Request>>(
             change::command(call, &*reading.view, &details.cluster, *target, None).await?
         }
     };
-    if let Command::ClusterCredentials(rotation) = &command {
-        trust::check_caller(call, rotation.secrets.as_ref()).await?;
-    }
+    let secrets = match &command {
+        Command::ClusterCredentials(rotation) => rotation.secrets.as_ref(),
+        _ => None,
+    };
+    Box::pin(trust::check_request(call, &*reading.view, &details.cluster, secrets, Some(&command))).await?;
     obstacles::check(call, &reading, &details.cluster, &command).await?;
     if call.options.dry_run {
         return previewed(call, &reading, details.cluster.id, command);

@@ -160,7 +160,12 @@ pub(super) async fn retry(call: &Call<'_>, name: &str) -> Result<WriteResult, Er
             retry_rules::allow(call, &*reading.view, &found)?;
             let retry = OperationId::new(call.uuid());
             let secrets = trust_for_retry(call, &*reading.view, operation)?;
-            trust::check_caller(call, secrets.as_ref()).await?;
+            if secrets.is_some()
+                && let Some(old) = query::by_id(&*reading.view, operation)?
+                && let Some(cluster) = cluster::query::by_id(&*reading.view, old.cluster)?
+            {
+                trust::check_request(call, &*reading.view, &cluster, secrets.as_ref(), None).await?;
+            }
             call.write(Command::OperationRetry(OperationRetry { operation, retry, secrets })).await?
         }
     };

@@ -69,7 +69,7 @@ pub(super) fn selects(desired: &DesiredCluster, addon: &Addon) -> Result<bool, E
     let driver = network_driver(desired);
     let other_driver = addon.network_driver.as_deref().filter(|own| *own != driver);
     let Some(label) = &addon.label else { return Ok(other_driver.is_none()) };
-    match (flag(desired, label)?.unwrap_or(false), other_driver) {
+    match (flag(desired, label)?.unwrap_or_else(|| desired.spec.is_enabled_by_default(label)), other_driver) {
         (true, Some(own)) => {
             Err(Error::Refused(format!("label {label} needs network_driver {own}, not {driver}")))
         }

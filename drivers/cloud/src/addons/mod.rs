@@ -262,6 +262,7 @@ impl Catalog {
         let mut desired = desired.clone();
         catalog.addons.retain(|_, addon| addon.label.as_deref() == Some(AUTO_SCALING));
         desired.spec.labels.retain(|name, _| !is_foreign(name));
+        desired.spec.enabled_by_default.clear();
         desired.template.network_driver = None;
         Ok(Plan { own_network: true, ..catalog.plan(&desired, settings, pod_cidr, &[])? })
     }
@@ -272,6 +273,11 @@ impl Catalog {
             addon.cloud_config && !self.uses_grpc(addon) && self.missing(addon, desired, settings).is_none()
         };
         Ok(self.selected(desired)?.iter().any(|(_, addon)| calls(addon)))
+    }
+
+    /// Returns whether the cluster asks for an add-on that works only with a trust.
+    pub fn needs_trust(&self, desired: &DesiredCluster) -> Result<bool, Error> {
+        Ok(self.selected(desired)?.iter().any(|(_, addon)| addon.cloud_config && !self.uses_grpc(addon)))
     }
 
     fn uses_grpc(&self, addon: &Addon) -> bool {

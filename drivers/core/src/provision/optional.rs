@@ -7,6 +7,7 @@ use model::{
     cluster::resync::Findings,
     operation::RestoreTarget,
     snapshot::{Contents, Snapshot},
+    template::TemplateSpec,
 };
 
 use crate::{DesiredCluster, DesiredContainer, Error, Mark, Progress, trust::Token};
@@ -34,9 +35,15 @@ pub trait Credentials: Sync {
         &self,
         _mark: &Mark,
         _cluster: &DesiredCluster,
-        _requester: &str,
+        _requester: Option<&str>,
     ) -> Result<Option<Token>, Error> {
         Ok(None)
+    }
+
+    /// Whether the cluster needs a trust, as it is or after an upgrade `to` a template. Only a provisioner
+    /// with a [`trustor`](Self::trustor) of its own may deny that.
+    fn needs_trust(&self, _cluster: &DesiredCluster, _to: Option<&TemplateSpec>) -> Result<bool, Error> {
+        Ok(true)
     }
 
     /// Passes the cluster's trust to its nodes, replacing the previous one.

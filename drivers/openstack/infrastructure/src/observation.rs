@@ -31,7 +31,7 @@ impl Health {
     }
 }
 
-/// An ingress rule in a form in which equivalent rules are equal.
+/// A rule in a form in which equivalent rules are equal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Permission {
     pub protocol: String,
@@ -44,9 +44,22 @@ pub(crate) enum Remote {
     Cidr(String),
     Group(String),
     Ipv6Group(String),
+    /// Any destination of an egress rule. All others are the sources of ingress rules.
+    Outside(Family),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Family {
+    Ipv4,
+    Ipv6,
 }
 
 impl Permission {
+    /// Lets all traffic out.
+    pub(crate) fn egress(family: Family) -> Self {
+        Self::new("", None, Remote::Outside(family))
+    }
+
     /// Neutron stores the whole range of ports as no range.
     pub(crate) fn new(protocol: &str, ports: Option<(u16, u16)>, remote: Remote) -> Self {
         Self { protocol: protocol.to_owned(), ports: ports.filter(|ports| *ports != (1, u16::MAX)), remote }
@@ -127,6 +140,8 @@ pub(crate) struct Resource {
     pub has_routes: bool,
     /// Whether a security group or a router certainly lets no TCP connection out.
     pub blocks_egress: bool,
+    /// The families for which a security group has a rule that lets everything out.
+    pub open_egress: BTreeSet<Family>,
     pub lacks_gateway: bool,
     /// Whether a user has set `admin_state_up` to false.
     pub is_disabled: bool,

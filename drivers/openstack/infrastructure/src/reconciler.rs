@@ -331,8 +331,10 @@ fn may_have_effect(error: &Error) -> bool {
     match error {
         Error::Lost { .. } | Error::TimedOut { .. } | Error::InvalidResponse { .. } => true,
         Error::Refused { status, .. } => *status >= 500 && *status != NOT_IMPLEMENTED,
-        Error::Unreachable { .. } | Error::Credentials(_) | Error::NoEndpoint { .. } | Error::Settings(_) => {
-            false
-        }
+        Error::Unreachable { .. }
+        | Error::Credentials(_)
+        | Error::Rejected(_)
+        | Error::NoEndpoint { .. }
+        | Error::Settings(_) => false,
     }
 }

@@ -238,6 +238,7 @@ fn config(desired: &DesiredCluster, servers: &Servers) -> Result<Config, Error> 
         source: None,
         needs_trust: false,
         proven: None,
+        proven_proxies: None,
         trial: None,
         inherited: Some(Box::new(inherited)),
     })

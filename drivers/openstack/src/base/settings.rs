@@ -30,3 +30,14 @@ pub struct Settings {
     /// The most requests that this member has in flight per service.
     pub concurrent_requests: NonZeroU32,
 }
+
+impl Settings {
+    /// Whether the cluster asks for an add-on that calls the cloud. An adopted one keeps its own add-ons.
+    ///
+    /// # Errors
+    /// Fails if a label that selects an add-on is invalid.
+    pub fn needs_trust(&self, cluster: &drivers_core::DesiredCluster) -> Result<bool, drivers_core::Error> {
+        let catalog = self.cloud.addons.with_external_grpc(self.autoscaler_address.clone());
+        Ok(cluster.adoption.is_none() && catalog.needs_trust(cluster)?)
+    }
+}

@@ -44,10 +44,12 @@ fn check_fit(flavor: &nova::Flavor, image: &glance::Image, node: &Node) -> Resul
     Ok(())
 }
 
-/// Defines a group's new nodes. Those of a group with a list of zones have yet to be placed.
+/// Defines a group's new nodes. Those of a group with a list of zones have yet to be placed. `existing` are
+/// the cluster's present nodes.
 pub(crate) async fn machine(
     session: &Session,
     config: &Config,
+    existing: &[&Node],
     desired: &DesiredCluster,
     group: &NodeGroup,
     image: &str,
@@ -71,7 +73,7 @@ pub(crate) async fn machine(
     machine.node.flavor = Flavor { id: flavor.id, cores: flavor.vcpus, ram_mb: flavor.ram };
     machine.node.image = image.id;
     machine.node.config_drive |= config.lacks_dhcp;
-    networks::resolve_ports(session, &mut machine.node).await?;
+    networks::resolve_ports(session, &mut machine.node, existing).await?;
     Ok(machine)
 }
 

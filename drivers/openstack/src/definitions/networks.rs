@@ -153,22 +153,46 @@ pub(super) async fn find<T: DeserializeOwned + Default>(
     kind: &str,
     ident: &str,
 ) -> Result<T, Error> {
-    let found = collection.named(session, ident).await.map_err(failed(&format!("the {kind}")))?;
-    let resource = only(kind, ident, found)?;
-    Ok(lenient::read(&resource))
+    find_again(session, (collection, kind), ident, &[]).await
+}
+
+/// As [`find`], but of several matches it takes the one that is `in_use`. Any other project can share a
+/// resource of the same name with this one, without its consent.
+async fn find_again<T: DeserializeOwned + Default>(
+    session: &Session,
+    (collection, kind): (Collection, &str),
+    ident: &str,
+    in_use: &[&str],
+) -> Result<T, Error> {
+    let mut found = collection.named(session, ident).await.map_err(failed(&format!("the {kind}")))?;
+    let is_in_use = |resource: &serde_json::Value| in_use.iter().any(|id| resource["id"] == *id);
+    if found.iter().any(is_in_use) {
+        found.retain(is_in_use);
+    }
+    Ok(lenient::read(&only(kind, ident, found)?))
 }
 
 /// Replaces the names of [`draft_ports`] with IDs.
-pub(super) async fn resolve_ports(session: &Session, node: &mut Node) -> Result<(), Error> {
+pub(super) async fn resolve_ports(
+    session: &Session,
+    node: &mut Node,
+    existing: &[&Node],
+) -> Result<(), Error> {
+    let mut in_use = Vec::new();
+    for other in existing {
+        in_use.extend(other.extra_ports.iter().map(|port| port.network.as_str()));
+        in_use.extend(other.security_groups.iter().map(String::as_str));
+    }
     for port in &mut node.extra_ports {
         let network: ExtraNetwork =
-            find(session, Collection::NETWORKS, "extra network", &port.network).await?;
+            find_again(session, (Collection::NETWORKS, "extra network"), &port.network, &in_use).await?;
         port.network = network.id;
         port.is_filtered = network.port_security_enabled != Some(false);
         port.lacks_subnet = network.subnets.is_some_and(|subnets| subnets.is_empty());
     }
     for group in &mut node.security_groups {
-        let found: Identified = find(session, Collection::SECURITY_GROUPS, "security group", group).await?;
+        let found: Identified =
+            find_again(session, (Collection::SECURITY_GROUPS, "security group"), group, &in_use).await?;
         *group = found.id;
     }
     Ok(())

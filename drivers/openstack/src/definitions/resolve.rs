@@ -41,7 +41,8 @@ pub(crate) async fn config(
     let volume_zones = volume_zones.unwrap_or_default();
     let options = Options::of(desired)?;
     let catalog = cloud.addons.with_external_grpc(settings.autoscaler_address.clone());
-    let addons = catalog.plan(desired, cloud, &options.pods, &volume_zones)?;
+    let keystone_url = deferred_trust_url(desired).await?;
+    let addons = catalog.plan(desired, &for_nodes(settings, keystone_url), &options.pods, &volume_zones)?;
     Ok(Config {
         external_network,
         network,
@@ -62,9 +63,25 @@ pub(crate) async fn config(
         needs_trust: catalog.calls_cloud(desired, cloud)?,
         source: Some(source(desired)),
         proven: None,
+        proven_proxies: None,
         trial: None,
         inherited: None,
     })
+}
+
+/// The trial's server belongs to no cluster, and so has no store.
+async fn deferred_trust_url(desired: &DesiredCluster) -> Result<Option<String>, Error> {
+    match desired.ledger.store() {
+        Ok(store) => store.deferred_trust_url(desired.id).await,
+        Err(_) => Ok(None),
+    }
+}
+
+/// Returns the cloud's settings with Keystone's URL for the nodes, which a trust would have brought.
+fn for_nodes(settings: &Settings, keystone_url: Option<String>) -> drivers_cloud::settings::Settings {
+    let mut cloud = settings.cloud.clone();
+    cloud.auth_url = keystone_url.unwrap_or(cloud.auth_url);
+    cloud
 }
 
 /// Returns the digest for [`Config::source`].
@@ -73,19 +90,25 @@ fn source(desired: &DesiredCluster) -> String {
     digest(&inputs.to_string())
 }
 
-/// Brings the settings that follow the labels up to date. The add-ons then come from the current catalog.
+/// Brings the settings that follow the labels and the template up to date. The add-ons then come from the current catalog.
 pub(crate) async fn refresh(
     settings: &Settings,
     desired: &DesiredCluster,
     config: &mut Config,
 ) -> Result<(), Error> {
     let source = Some(source(desired));
-    if config.source == source {
+    let proxies = Proxies::of(&desired.template);
+    if config.source == source && config.proxies == proxies {
+        return Ok(());
+    }
+    let keystone_url = deferred_trust_url(desired).await?;
+    if keystone_url.is_some() && settings.needs_trust(desired)? {
+        // The operation that brings these labels has yet to create the trust.
         return Ok(());
     }
     let trust = desired.ledger.store()?.trust(desired.id).await?;
     let desired = &DesiredCluster { trust, ..desired.clone() };
-    let cloud = &settings.cloud;
+    let cloud = &for_nodes(settings, keystone_url);
     // These three are fixed when the cluster is created.
     let Options { pods, services, insecure_registry, .. } = config.options.clone();
     let options = Options { pods, services, insecure_registry, ..Options::of(desired)? };
@@ -104,6 +127,10 @@ pub(crate) async fn refresh(
     if config.proven.is_none() {
         let proven = Proven { options: config.options.clone(), api_server: config.api_server.clone() };
         config.proven = Some(Box::new(proven));
+    }
+    if config.proxies != proxies {
+        let former = std::mem::replace(&mut config.proxies, proxies);
+        config.proven_proxies.get_or_insert(former);
     }
     let may_lack_secret = desired.spec.created_version < NODE_DEFAULTS && !config.addons.manifest.is_empty();
     if may_lack_secret && config.first_addons.is_none() {

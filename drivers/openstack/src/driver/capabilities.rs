@@ -71,6 +71,10 @@ impl Capabilities for OpenStackCapabilities {
         true
     }
 
+    fn has_own_trustor(&self) -> bool {
+        true
+    }
+
     fn creates_servers(&self) -> bool {
         true
     }
@@ -113,6 +117,7 @@ impl Capabilities for OpenStackCapabilities {
     }
 
     fn check_template(&self, subject: Subject<'_>, to: &TemplateSpec) -> Result<(), String> {
+        capabilities::check_script_settings(Subject { template: to, ..subject })?;
         let mut after = desired(Subject { template: to, ..subject });
         relabel(&mut after.spec, subject.template, to, true);
         // A template without a label must not leave the cluster less protected.

@@ -4,9 +4,10 @@ use async_trait::async_trait;
 use drivers_core::{
     Credentials, DesiredCluster, Error, Mark, Progress, limit, limit::with_timeout, trust::Token,
 };
+use model::template::TemplateSpec;
 use openstack_client::nova;
 
-use super::OpenStack;
+use super::{OpenStack, nodes::upgraded};
 use crate::{
     base::errors::failed,
     kubernetes::{api::Api, trust},
@@ -51,7 +52,8 @@ impl OpenStack {
         if state.config.is_some() || state.head.public_key.is_some() {
             return Ok(());
         }
-        let session = self.cloud.guest_session(creator);
+        let session = self.cloud.guest_session(creator).on_behalf_of_user(&self.cloud.own_session).await;
+        let session = session.map_err(failed("the key pair"))?;
         let key = nova::public_key(&session, name).await.map_err(failed("the key pair"))?;
         let key = key.ok_or_else(|| Error::Refused(format!("the key pair {name:?} was not found")))?;
         state.head.public_key = Some(key);
@@ -76,16 +78,25 @@ impl Credentials for OpenStack {
         &self,
         mark: &Mark,
         cluster: &DesiredCluster,
-        requester: &str,
+        requester: Option<&str>,
     ) -> Result<Option<Token>, Error> {
         let call = Box::pin(async {
-            self.store_public_key(mark, cluster, requester).await?;
+            if let Some(requester) = requester {
+                self.store_public_key(mark, cluster, requester).await?;
+            }
             let granted = self.cloud.session(&cluster.project_id)?.granted().await;
             let granted =
                 granted.map_err(failed("a token of the driver's user for the cluster's project"))?;
             Ok(Some(granted.secret.clone()))
         });
         with_timeout(limit::CHANGE, "issue a token", call).await
+    }
+
+    fn needs_trust(&self, cluster: &DesiredCluster, to: Option<&TemplateSpec>) -> Result<bool, Error> {
+        match to {
+            Some(to) => self.settings().needs_trust(&upgraded(cluster, to)),
+            None => self.settings().needs_trust(cluster),
+        }
     }
 
     async fn install_trust(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {

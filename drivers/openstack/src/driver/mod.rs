@@ -251,6 +251,7 @@ impl Provisioner for OpenStack {
         let list =
             async { keystone::own_projects(&self.cloud.own_session).await.map_err(failed("the projects")) };
         let projects = with_timeout(SWEEP_TIME, "list the projects", list).await?;
+        let projects = projects.into_iter().map(|project| project.id).collect();
         self.sweep.advance(projects, deadline, |project| self.marked(project.to_owned())).await
     }
 

@@ -36,10 +36,11 @@ async fn published_manifest(api: &Api<'_>) -> Result<Option<String>, Error> {
 }
 
 /// Returns the cluster as an upgrade to `to` leaves it, for defining its new nodes.
-fn upgraded(cluster: &DesiredCluster, to: &TemplateSpec) -> DesiredCluster {
+pub(super) fn upgraded(cluster: &DesiredCluster, to: &TemplateSpec) -> DesiredCluster {
     let mut upgraded = cluster.clone();
     relabel(&mut upgraded.spec, &cluster.template, to, true);
-    upgraded.template.image_id.clone_from(&to.image_id);
+    let TemplateSpec { image_id, http_proxy, https_proxy, no_proxy, .. } = to.clone();
+    upgraded.template = TemplateSpec { image_id, http_proxy, https_proxy, no_proxy, ..upgraded.template };
     upgraded
 }
 

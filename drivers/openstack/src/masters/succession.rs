@@ -104,6 +104,9 @@ pub(super) fn roll_back(state: &mut State, slot: &Slot, now_ms: u64) -> Result<(
     {
         config.options = proven.options;
         config.api_server = proven.api_server;
+        if let Some(proxies) = config.proven_proxies.take() {
+            config.proxies = proxies;
+        }
         config.source = None;
     }
     if let Some(next) = state.slots.get_mut(&slot.id).and_then(|slot| slot.former.as_mut()) {

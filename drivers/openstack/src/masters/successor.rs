@@ -27,13 +27,13 @@ pub(crate) async fn define(
     let group = groups::of_masters(desired)?;
     let recorded_image = groups::image_of(desired, group);
     let mut machine = match (to, state.newest_master()) {
-        (Some(to), _) => machines::machine(session, config, desired, group, &to.image_id).await?,
+        (Some(to), _) => machines::machine(session, config, &[], desired, group, &to.image_id).await?,
         // After an unfinished upgrade, etcd's data may be newer than the group's image.
         (None, Some(newest)) if newest.image != recorded_image => {
-            let machine = machines::machine(session, config, desired, group, &newest.image).await?;
+            let machine = machines::machine(session, config, &[], desired, group, &newest.image).await?;
             Machine { kube_tag: newest.kube_tag.clone(), ..machine }
         }
-        (None, _) => machines::machine(session, config, desired, group, recorded_image).await?,
+        (None, _) => machines::machine(session, config, &[], desired, group, recorded_image).await?,
     };
     // It turns on nothing that a node which stays could not follow.
     if let Some(own) = &mut machine.control_plane {

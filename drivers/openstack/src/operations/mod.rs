@@ -119,6 +119,7 @@ async fn configure(owned: &mut OwnedCluster<'_>, edit: Edit<'_>) -> Result<(), E
     let config = require(state.config.as_mut())?;
     if has_passed_trial {
         config.proven = None;
+        config.proven_proxies = None;
     }
     access::follow_ranges(config, settings, desired, Some(&state.head.operation))?;
     resolve::refresh(settings, desired, config).await?;

@@ -43,8 +43,17 @@ pub(crate) async fn check(owned: &OwnedCluster<'_>, mark: &Mark, roll: Roll<'_>)
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(vacant) => {
                 let image = roll.to.map_or(groups::image_of(desired, group), |to| &to.image_id);
-                vacant
-                    .insert(machines::machine(session, state.require_config()?, desired, group, image).await?)
+                vacant.insert(
+                    machines::machine(
+                        session,
+                        state.require_config()?,
+                        &state.node_specs(),
+                        desired,
+                        group,
+                        image,
+                    )
+                    .await?,
+                )
             }
         };
         batches.push(Batch {

@@ -116,7 +116,7 @@ async fn fill(
     let config = owned.state.require_config()?;
     let volume_zones = config.volume_zones.clone();
     let machine = if is_of_workers(group) {
-        machines::machine(&owned.session, config, desired, group, image).await?
+        machines::machine(&owned.session, config, &owned.state.node_specs(), desired, group, image).await?
     } else {
         successor::define(owned, None, None).await?
     };
@@ -170,7 +170,10 @@ async fn find_shape(
         return Ok(Some(known));
     }
     let image = groups::image_of(desired, group);
-    match machines::machine(&owned.session, owned.state.require_config()?, desired, group, image).await {
+    let existing = owned.state.node_specs();
+    match machines::machine(&owned.session, owned.state.require_config()?, &existing, desired, group, image)
+        .await
+    {
         Ok(machine) => Ok(Some(shape_of(&machine))),
         // An empty group whose flavor is gone stops no other.
         Err(Error::Refused(_)) => Ok(None),

@@ -9,8 +9,8 @@ use labels::Flag;
 use model::template::TemplateSpec;
 use serde::{Deserialize, Serialize};
 
-/// The settings of the cluster as a whole. The API's ranges, and the fields from `options` on, follow its
-/// labels; the others are fixed.
+/// The settings of the cluster as a whole. The API's ranges, and the fields from `proxies` on, follow its
+/// labels and its template; the others are fixed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Config {
     pub external_network: String,
@@ -45,6 +45,9 @@ pub(crate) struct Config {
     /// The options with which a master has last booted, if they have been refreshed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proven: Option<Box<Proven>>,
+    /// Its proxies, if they have changed too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proven_proxies: Option<Proxies>,
     /// Meanwhile, the [definition](super::slot::Machine::definition) of a master whose boot proves the
     /// present options.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,7 +73,7 @@ impl Config {
 }
 
 /// The template's proxy settings, each empty if it is not set. They are stored as an array.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "[String; 3]", into = "[String; 3]")]
 pub(crate) struct Proxies {
     pub http_proxy: String,

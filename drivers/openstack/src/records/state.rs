@@ -244,6 +244,11 @@ impl State {
         self.head.origin.as_ref().map_or_else(|| desired.id.to_string(), |origin| origin.cloud_name.clone())
     }
 
+    /// Returns the definitions of all nodes.
+    pub(crate) fn node_specs(&self) -> Vec<&infrastructure::spec::Node> {
+        self.slots.values().map(|slot| &slot.machine.node).collect()
+    }
+
     pub(crate) fn require_config(&self) -> Result<&Config, Error> {
         require(self.config.as_ref())
     }

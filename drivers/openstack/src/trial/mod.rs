@@ -207,7 +207,7 @@ impl Trial<'_> {
         let image = &desired.template.image_id;
         let mut nodes = BTreeMap::new();
         for group in &desired.groups {
-            let mut machine = machines::machine(self.session, config, desired, group, image).await?;
+            let mut machine = machines::machine(self.session, config, &[], desired, group, image).await?;
             machine.node.name = format!("jeroboam-{}-trial", self.id);
             nodes.insert(NodeId { group: "trial".to_owned(), index: 0 }, machine.node);
         }

@@ -444,6 +444,47 @@ async fn a_deletion_names_the_persistent_volumes_that_it_keeps() {
 }
 
 #[tokio::test]
+async fn nodes_get_the_proxy_of_the_template_to_which_they_are_upgraded() {
+    let mut world = World::new(1, 1).await;
+    world.desired.template.https_proxy = Some("http://old.example:3128".to_owned());
+    world.create().await.unwrap();
+    let nodes = Vec::from_iter(
+        world.nodes().await.into_iter().filter(|(name, _)| name.starts_with("minion")).map(|(_, id)| id),
+    );
+    let mut to = world.desired.template.clone();
+    to.https_proxy = Some("http://new.example:3128".to_owned());
+    to.image_id = "next".to_owned();
+    let surge = async |driver: &dyn drivers_core::Provisioner,
+                       mark: &Mark,
+                       desired: &drivers_core::DesiredCluster| {
+        driver.nodes().unwrap().edit(mark, desired, NodeEdit::Surge(&to, &nodes)).await
+    };
+    world.run(surge).await.unwrap();
+    let newest = user_data(world.list("servers").last().unwrap());
+    assert!(newest.contains("new.example") && !newest.contains("old.example"), "{newest}");
+}
+
+#[tokio::test]
+async fn a_stranger_s_resource_of_the_same_name_stops_no_growth() {
+    let mut world = World::labelled(1, 1, "extra_security_groups=monitoring").await;
+    let add = |world: &World| {
+        world.backend.cloud(|cloud| cloud.resources.add("security_groups", json!({"name": "monitoring"})))
+    };
+    add(&world);
+    world.create().await.unwrap();
+    let foreign = add(&world);
+    world
+        .desired
+        .groups
+        .iter_mut()
+        .filter(|group| group.role == "worker")
+        .for_each(|group| group.node_count = 2);
+    world.update().await.unwrap();
+    assert_eq!(world.list("servers").len(), 3);
+    assert!(!json!(world.list("ports")).to_string().contains(foreign["id"].as_str().unwrap()));
+}
+
+#[tokio::test]
 async fn user_data_has_the_creators_public_key_and_no_proxy_password() {
     let mut world = World::new(1, 0).await;
     world.backend.cloud(|cloud| {
@@ -476,7 +517,7 @@ async fn user_data_has_the_creators_public_key_and_no_proxy_password() {
             .driver
             .credentials()
             .unwrap()
-            .trustor(&mark, &world.desired, token.expose())
+            .trustor(&mark, &world.desired, Some(token.expose()))
             .await
             .unwrap_err()
             .is_final()
@@ -488,7 +529,7 @@ async fn user_data_has_the_creators_public_key_and_no_proxy_password() {
             .driver
             .credentials()
             .unwrap()
-            .trustor(&mark, &world.desired, token.expose())
+            .trustor(&mark, &world.desired, Some(token.expose()))
             .await
             .unwrap()
             .unwrap()

@@ -158,7 +158,7 @@ async fn trust_is_created_once_and_revoked(cloud: Cloud) {
     let trustee = trust::trustee(&keyring, &domain, &word, &Secret::new("two")).await.unwrap();
     assert_eq!(first, trustee);
     let session = cloud.user("demo");
-    let spec = trust::Spec { trustee: &trustee, roles: &["member"] };
+    let spec = trust::Spec { trustee: &trustee, roles: &["member"], optional_roles: &[] };
     let delegated = trust::delegate(&session, spec).await.unwrap();
     assert_eq!(trust::delegate(&session, spec).await.unwrap(), delegated);
     let trusted = |password: &str| {
@@ -241,7 +241,15 @@ async fn logins_and_tokens_are_checked(cloud: Cloud) {
         Err(Error::Credentials(_))
     ));
     let project = validated.project.unwrap().id;
-    assert_eq!(keystone::own_projects(&demo).await.unwrap(), [project.as_str()]);
+    assert_eq!(
+        keystone::own_projects(&demo)
+            .await
+            .unwrap()
+            .into_iter()
+            .map(|project| project.id)
+            .collect::<Vec<_>>(),
+        [project.as_str()]
+    );
     assert_eq!(
         (keystone::has_project(&admin, &project).await, keystone::has_project(&admin, "nowhere").await),
         (Ok(true), Ok(false))

@@ -35,10 +35,10 @@ async fn roles_are_delegated_once_and_revoked() {
         "roles": [{ "name": "member" }],
     });
     cloud.with(|world| world.all("trusts").push(elsewhere));
-    let member = trust::Spec { trustee: "u1", roles: &["member"] };
+    let member = trust::Spec { trustee: "u1", roles: &["member"], optional_roles: &[] };
     let delegated = trust::delegate(&session, member).await.unwrap();
     assert_eq!(trust::delegate(&session, member).await.unwrap(), delegated);
-    let both = trust::Spec { trustee: "u1", roles: &["member", "reader"] };
+    let both = trust::Spec { trustee: "u1", roles: &["member", "reader"], optional_roles: &[] };
     assert_ne!(
         trust::delegate(&session, both).await.unwrap(),
         delegated,
@@ -58,7 +58,9 @@ async fn deleted_trustee_keeps_no_trust() {
     let cloud = Cloud::start().await;
     let session = cloud.session();
     let trustee = trust::trustee(&session, "d1", "c1", &Secret::new("pw")).await.unwrap();
-    trust::delegate(&session, trust::Spec { trustee: &trustee, roles: &["member"] }).await.unwrap();
+    trust::delegate(&session, trust::Spec { trustee: &trustee, roles: &["member"], optional_roles: &[] })
+        .await
+        .unwrap();
     trust::delete_trustee(&session, &trustee).await.unwrap();
     assert_eq!(cloud.with(|world| world.all("trusts").len()), 0);
 }
@@ -71,7 +73,9 @@ async fn a_caller_with_an_application_credential_is_told_why_there_is_no_trust()
         Credentials::Application { id: "conductor-credential".to_owned(), secret: Secret::new(SECRET) };
     let caller = Session::new(&cloud.url, application, Cloud::wire());
     let error =
-        trust::delegate(&caller, trust::Spec { trustee: "u1", roles: &["member"] }).await.unwrap_err();
+        trust::delegate(&caller, trust::Spec { trustee: "u1", roles: &["member"], optional_roles: &[] })
+            .await
+            .unwrap_err();
     assert!(
         error
             .to_string()

@@ -68,6 +68,8 @@ pub struct Config {
     pub backup: Option<Schedule>,
     /// The drivers, and Keystone trusts for their clusters.
     pub drivers: drivers::Settings,
+    /// The switches that are on in new clusters unless a label says otherwise.
+    pub enabled_by_default: Vec<String>,
     /// Whether Keystone users other than administrators may run privileged nodes on the Docker Engine.
     pub tenant_machines: bool,
     /// The bytes of one project's snapshots, and the clusters that this limit applies to.

@@ -14,11 +14,15 @@ mod quota;
 mod trusts;
 
 use std::{
+    cell::RefCell,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
 use model::version::Coverage;
+
+use openstack_client::Password;
 
 use super::{
     Audit, AuditFile, AuditWebhook, Cluster, Conductor, Config, Error, Events, Format, Layers, Log, Member,
@@ -30,7 +34,7 @@ use super::{
 const MAX_DURATION: Duration = Duration::from_secs(365 * 24 * 3600);
 
 pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
-    let read = Reader(layers);
+    let read = Reader::new(layers);
     let keystone = read.keystone()?;
     Ok(Config {
         layers: layers.clone(),
@@ -61,6 +65,7 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
             read.number("drivers.openstack.snapshot_quota_bytes", 1 << 20, i64::MAX)?,
             read.coverage("drivers.openstack.snapshot_quota_clusters")?,
         ),
+        enabled_by_default: read.enabled_by_default()?,
         tenant_machines: read.flag("drivers.docker.tenant_machines")?,
         publish_address: read.optional("drivers.docker.publish_address", Reader::host_address)?,
         autoscaler: read.optional("autoscaler.listen", Reader::autoscaler)?,
@@ -72,25 +77,33 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
 }
 
 pub(super) fn data_dir(layers: &Layers) -> Result<PathBuf, Error> {
-    Reader(layers).data_dir()
+    Reader::new(layers).data_dir()
 }
 
 pub(super) fn policy(layers: &Layers) -> Result<Option<PathBuf>, Error> {
-    Reader(layers).path("api.policy")
+    Reader::new(layers).path("api.policy")
 }
 
 pub(super) fn path(layers: &Layers, key: &str) -> Result<Option<PathBuf>, Error> {
-    Reader(layers).path(key)
+    Reader::new(layers).path(key)
 }
 
 pub(super) fn peer_address(layers: &Layers) -> Result<String, Error> {
-    let read = Reader(layers);
+    let read = Reader::new(layers);
     Ok(read.optional("peer.advertise", Reader::address)?.unwrap_or(read.address("peer.listen")?))
 }
 
-struct Reader<'a>(&'a Layers);
+struct Reader<'a> {
+    layers: &'a Layers,
+    /// The passwords so far, with their users' names.
+    passwords: RefCell<Vec<(String, Arc<Password>)>>,
+}
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(layers: &'a Layers) -> Self {
+        Self { layers, passwords: RefCell::default() }
+    }
+
     fn member(&self) -> Result<Member, Error> {
         let named = self.text("member.name")?.trim();
         Ok(Member {
@@ -385,14 +398,14 @@ impl Reader<'_> {
     }
 
     fn list(&self, key: &str) -> Result<Vec<String>, Error> {
-        match self.0.get(key)? {
+        match self.layers.get(key)? {
             (Value::List(list), _) => Ok(list.clone()),
             _ => Err(self.invalid(key, "must be a list of strings")),
         }
     }
 
     fn text(&self, key: &str) -> Result<&str, Error> {
-        match self.0.get(key)? {
+        match self.layers.get(key)? {
             (Value::Text(text), _) => Ok(text),
             _ => Err(self.invalid(key, "must be a string")),
         }
@@ -408,14 +421,14 @@ impl Reader<'_> {
     }
 
     fn flag(&self, key: &str) -> Result<bool, Error> {
-        match self.0.get(key)? {
+        match self.layers.get(key)? {
             (Value::Flag(flag), _) => Ok(*flag),
             _ => Err(self.invalid(key, "must be true or false")),
         }
     }
 
     fn number<N: TryFrom<i64>>(&self, key: &str, least: i64, most: i64) -> Result<N, Error> {
-        let number = match self.0.get(key)? {
+        let number = match self.layers.get(key)? {
             (Value::Number(number), _) => *number,
             _ => return Err(self.invalid(key, "must be a number")),
         };
@@ -461,7 +474,7 @@ impl Reader<'_> {
     }
 
     fn invalid(&self, key: &str, reason: &str) -> Error {
-        let origin = self.0.get(key).map_or_else(|_| String::new(), |(_, origin)| format!("{origin}: "));
+        let origin = self.layers.get(key).map_or_else(|_| String::new(), |(_, origin)| format!("{origin}: "));
         Error(format!("{origin}{key} {reason}"))
     }
 }
@@ -562,10 +575,7 @@ mod tests {
         let password = [("keystone.username", "jeroboam"), ("keystone.password", "pw")];
         let keystone = load(&[common, password].concat()).unwrap().keystone.unwrap();
         assert_eq!(keystone.advertised, "http://k:5000/v3");
-        assert!(
-            matches!(keystone.credentials, openstack_client::Credentials::Password { .. }),
-            "{keystone:?}"
-        );
+        assert!(matches!(keystone.credentials, openstack_client::Credentials::Account(_)), "{keystone:?}");
         assert!(!format!("{keystone:?}").contains("pw"));
         let application =
             [("keystone.application_credential_id", "i"), ("keystone.application_credential_secret", "s")];
@@ -642,7 +652,7 @@ mod tests {
             flags.push((key, value));
         }
         let heat = load(&flags).unwrap().drivers.heat.unwrap();
-        assert!(matches!(heat.credentials, openstack_client::Credentials::Password { .. }));
+        assert!(matches!(heat.credentials, openstack_client::Credentials::Account(_)));
         assert!(!format!("{heat:?}").contains("package"), "secrets are not shown: {heat:?}");
         flags.push(("drivers.heat.application_credential", "c1"));
         assert!(load(&flags).unwrap_err().contains("application_credential_secret_file"));

@@ -23,6 +23,10 @@ pub(super) struct Doctor {
     /// registry, and delete it [default: the newest public template]
     #[arg(long, value_name = "TEMPLATE")]
     trial: Option<Option<String>>,
+    /// After that server, create a whole cluster in this tenant's project, call the cloud with its trust, and
+    /// delete it
+    #[arg(long, value_name = "PROJECT", requires = "trial", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    trial_project: Option<String>,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -37,7 +41,11 @@ impl Doctor {
             .map_err(Error::system("failed to start the async runtime"))?;
         let mut findings = runtime.block_on(examine(&config));
         if let Some(template) = &self.trial {
-            findings.extend(runtime.block_on(trial::run(&config, template.as_deref())));
+            findings.extend(runtime.block_on(trial::run(
+                &config,
+                template.as_deref(),
+                self.trial_project.as_deref(),
+            )));
         }
         // Do not wait for checks that timed out.
         runtime.shutdown_background();

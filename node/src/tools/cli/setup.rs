@@ -44,7 +44,7 @@ pub(super) struct Setup {
     /// the file's name]
     #[arg(long, value_name = "KEY=VALUE", requires = "image", value_parser = parse_property)]
     image_property: Vec<(String, String)>,
-    /// The template's flavor [default: the smallest with 2 CPUs and a disk, preferably with 4 GiB and 20 GB]
+    /// The template's flavor [default: the smallest ordinary public one with 2 CPUs and a disk, preferably with 4 GiB and 20 GB]
     #[arg(long)]
     flavor: Option<String>,
     /// The template's external network [default: the only one, or Neutron's default]
@@ -56,12 +56,20 @@ pub(super) struct Setup {
     /// The template's pod network; flannel enforces no NetworkPolicy [default: calico]
     #[arg(long, value_name = "DRIVER")]
     network_driver: Option<NetworkDriver>,
-    /// A domain whose projects may have clusters; may be repeated [default: the default domain]
+    /// Whether the template gives Services load balancers and claims volumes, as far as the cloud has Octavia
+    /// and Cinder [default: true]
+    #[arg(long, value_name = "BOOL")]
+    cloud_addons: Option<bool>,
+    /// A domain whose projects may have clusters; may be repeated [default: all that have projects]
     #[arg(long, value_name = "NAME")]
     domain: Vec<String>,
     /// The name of the service user, and of the domain for trustees [default: jeroboam]
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
+    /// An existing domain for that user and its project, as where the default one is a read-only LDAP
+    /// directory [default: the default domain]
+    #[arg(long, value_name = "NAME")]
+    user_domain: Option<String>,
     /// The certificate chain for the URL's host [default: one from a new CA]
     #[arg(long, value_name = "FILE", requires = "tls_key")]
     tls_certificate: Option<PathBuf>,
@@ -103,6 +111,8 @@ impl Setup {
             external_network: self.external_network.clone(),
             dns_nameserver: self.dns_nameserver,
             network_driver: self.network_driver,
+            cloud_addons: self.cloud_addons,
+            user_domain: self.user_domain.clone(),
             ..Choices::default()
         };
         let setup = setup::Setup {

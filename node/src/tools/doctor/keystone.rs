@@ -4,10 +4,10 @@
 use std::{path::Path, sync::Arc};
 
 use api::Tokens;
-use openstack_client::{Error, Granted, Session, Token};
+use openstack_client::{Credentials, Error, Granted, Session, Token, User, users};
 
 use super::Finding;
-use crate::{base::config, server::identity};
+use crate::{base::config, server::identity, tools::import::printable};
 
 const CHECK: &str = "keystone";
 
@@ -29,8 +29,42 @@ pub(super) async fn authenticate(session: &Session, section: &str) -> Result<Arc
                 session.auth_url()
             ),
         };
-        Finding::fail(CHECK, error, cure)
+        refused(CHECK, &error, &cure)
     })
+}
+
+/// Reports a failed call. `cure` applies unless Keystone's refusal has a remedy of its own.
+pub(super) fn refused(about: &'static str, error: &Error, cure: &str) -> Finding {
+    match error {
+        Error::Rejected(rejection) => Finding::fail(about, rejection.reason(), rejection.remedy()),
+        _ => Finding::fail(about, printable(&error.to_string()), cure),
+    }
+}
+
+/// Whether the credentials name the token's user.
+pub(super) fn is_user(credentials: &Credentials, token: &Token) -> bool {
+    let Credentials::Account(account) = credentials else { return false };
+    matches!(account.user(), User::Name { name, .. } if *name == token.user.name)
+}
+
+/// Checks that Keystone's rules for passwords will not stop the session's user one day.
+pub(super) async fn password_rules(about: &'static str, session: &Session, token: &Token) -> Option<Finding> {
+    if token.application_credential.is_some() {
+        return None;
+    }
+    let user = &token.user.name;
+    let cure = format!(
+        "run `jeroboam setup`, or: openstack user set --ignore-password-expiry --ignore-lockout-failure-attempts \
+         --ignore-change-password-upon-first-use {}",
+        token.user.id
+    );
+    if let Some(date) = &token.user.password_expires_at {
+        return Some(Finding::note(about, format!("the password of {user} expires at {date}"), cure));
+    }
+    let record = users::show(session, &token.user.id).await.ok()??;
+    let found =
+        format!("anyone can lock {user} with wrong passwords, if Keystone has lockout_failure_attempts");
+    record.can_be_locked().then(|| Finding::note(about, found, cure))
 }
 
 /// Checks for a role that may validate tokens. Keystone itself would report its absence only during a user's
@@ -38,7 +72,7 @@ pub(super) async fn authenticate(session: &Session, section: &str) -> Result<Arc
 pub(super) fn roles(token: &Token) -> Finding {
     let user = &token.user.name;
     let roles = token.roles.iter().map(|role| role.name.as_str()).collect::<Vec<_>>();
-    if roles.iter().any(|role| VALIDATING.contains(role)) {
+    if VALIDATING.iter().any(|role| token.role(role).is_some()) {
         return Finding::good(CHECK, format!("{user} may validate tokens"));
     }
     let project = token.project.as_ref().map_or("service", |project| project.name.as_str());

@@ -17,9 +17,12 @@ mod keys;
 mod keystone;
 mod member;
 mod openstack;
+mod release;
 mod services;
 mod start;
 pub(crate) mod trial;
+mod trial_cluster;
+mod trial_trust;
 mod trustees;
 
 use std::{future::Future, time::Duration};
@@ -46,7 +49,7 @@ pub(crate) async fn examine(config: &Config) -> Vec<Finding> {
         Box::pin(bounded("openstack", native_cloud(config))),
         Box::pin(bounded("heat", heat_cloud(config))),
         Box::pin(bounded("trustees", async {
-            (join_all(config.drivers.trusts.iter().map(trustees::check)).await, Vec::new())
+            (join_all(config.drivers.trusts.iter().map(trustees::check)).await.concat(), Vec::new())
         })),
         Box::pin(bounded("docker", async {
             (docker::check(config).await.into_iter().collect(), Vec::new())
@@ -98,6 +101,7 @@ async fn authentication(config: &Config) -> CheckResult {
         Err(finding) => return (vec![finding], Vec::new()),
     };
     let mut findings = vec![keystone::roles(&granted.token)];
+    findings.extend(keystone::password_rules("keystone", &session, &granted.token).await);
     let services = config.lookups.iter().flat_map(|lookups| &lookups.services).map(services::target);
     let services: Vec<Target> = services.chain([Target::KEYSTONE]).collect();
     let (responses, clocks) = services::check(
@@ -144,6 +148,11 @@ async fn native_cloud(config: &Config) -> CheckResult {
         openstack::projects(&session, &granted.token, &settings.cloud.credentials).await,
         openstack::join_route(settings).await,
     ]);
+    findings.extend(release::check(&session).await);
+    // The check of [keystone] covers a user that both sections name.
+    if !config.keystone.as_ref().is_some_and(|own| keystone::is_user(&own.credentials, &granted.token)) {
+        findings.extend(keystone::password_rules("openstack", &session, &granted.token).await);
+    }
     findings.extend(openstack::snapshot_store(settings).await);
     (findings, clocks)
 }

@@ -25,7 +25,7 @@ pub(super) async fn projects(session: &Session, token: &Token, own: &Credentials
          --inherited member"
     );
     let mut projects = match keystone::own_projects(session).await {
-        Ok(projects) => projects,
+        Ok(projects) => Vec::from_iter(projects.into_iter().map(|project| project.id)),
         Err(error) => {
             return Finding::fail(
                 NAME,
@@ -46,6 +46,13 @@ pub(super) async fn projects(session: &Session, token: &Token, own: &Credentials
     let inspect = async |id: &String| {
         let scoped = session.with_credentials(own.in_project(id)?);
         match scoped.granted().await {
+            Ok(granted) if granted.token.role("admin").is_some() => Some(Problem {
+                found: format!(
+                    "{user} has the role admin in the project {id}, and acts with it for the tenants"
+                ),
+                cure: "give it member instead; otherwise tenants can use hosts and networks that are not theirs",
+                is_certain: false,
+            }),
             Ok(granted) => shortage(&Vec::from_iter(
                 granted.token.roles.iter().map(|role| role.name.as_str()),
             ))
@@ -86,8 +93,10 @@ struct Problem<'a> {
 /// Returns `None` for a member's roles, or else whether they certainly do not suffice. A cloud's policy may
 /// use names of its own.
 fn shortage(roles: &[&str]) -> Option<bool> {
-    let is_lesser = |role: &&str| LESSER_ROLES.contains(role) || role.starts_with("load-balancer_");
-    (!roles.iter().any(|role| MEMBER_ROLES.contains(role))).then(|| roles.iter().all(is_lesser))
+    let roles = Vec::from_iter(roles.iter().map(|role| role.to_ascii_lowercase()));
+    let is_lesser =
+        |role: &String| LESSER_ROLES.contains(&role.as_str()) || role.starts_with("load-balancer_");
+    (!roles.iter().any(|role| MEMBER_ROLES.contains(&role.as_str()))).then(|| roles.iter().all(is_lesser))
 }
 
 /// Sends an invalid token, as a node would, with the CAs that nodes trust. This host may have other routes
@@ -145,7 +154,7 @@ mod tests {
 
     #[test]
     fn only_known_roles_make_a_missing_one_certain() {
-        assert_eq!(shortage(&["reader", "member"]), None);
+        assert_eq!(shortage(&["reader", "Member"]), None);
         assert_eq!(shortage(&["reader", "load-balancer_member"]), Some(true));
         assert_eq!(shortage(&["reader", "tenant-operator"]), Some(false));
     }

@@ -3,7 +3,7 @@
 
 use api::LookupService;
 use futures::future::join_all;
-use http::Method;
+use http::{Method, StatusCode};
 use openstack_client::{Error, Session, Target};
 use raft::platform::{OsWallClock, WallClock as _};
 
@@ -29,7 +29,19 @@ pub(super) fn target(service: &LookupService) -> Target {
     }
 }
 
-/// Requests the root of each service.
+/// Returns a path that exists in the service. Its root would respond at a wrong endpoint too.
+fn known_path(service: Target) -> &'static str {
+    let paths = [
+        (Target::NOVA, "/flavors?limit=1"),
+        (Target::NEUTRON, "/networks?limit=1"),
+        (Target::GLANCE, "/images?limit=1"),
+        (Target::CINDER, "/volumes?limit=1"),
+        (Target::OCTAVIA, "/lbaas/loadbalancers?limit=1"),
+    ];
+    paths.into_iter().find(|(known, _)| known.name == service.name).map_or("/", |(_, path)| path)
+}
+
+/// Sends one read to each service.
 pub(super) async fn check(session: &Session, services: &[Target], need: Requirement) -> CheckResult {
     let (findings, clocks): (Vec<_>, Vec<_>) =
         join_all(services.iter().map(|service| ask(session, *service, need))).await.into_iter().unzip();
@@ -38,7 +50,8 @@ pub(super) async fn check(session: &Session, services: &[Target], need: Requirem
 
 async fn ask(session: &Session, service: Target, need: Requirement) -> (Finding, Option<Clock>) {
     let asked_ms = OsWallClock.now_ms();
-    let response = match session.ask(service, Method::GET, "/", None, &[]).await {
+    let path = known_path(service);
+    let response = match session.ask(service, Method::GET, path, None, &[]).await {
         Ok(response) => response,
         Err(error) => return (missing(&error, need), None),
     };
@@ -46,6 +59,9 @@ async fn ask(session: &Session, service: Target, need: Requirement) -> (Finding,
     let finding = if response.status.is_server_error() {
         let found = format!("{} returned {}: {}", service.name, response.status.as_u16(), response.message());
         Finding::fail(CHECK, found, "check the service's log")
+    } else if path != "/" && (response.status.is_redirection() || response.status == StatusCode::NOT_FOUND) {
+        let found = format!("{} returned {} for {path}", service.name, response.status);
+        Finding::fail(CHECK, found, "put its final URL into the catalog; redirects are not followed")
     } else {
         Finding::good(CHECK, format!("{} responds", service.name))
     };

@@ -7,19 +7,23 @@ use prost::Message as _;
 use raft::platform::{OsRandom, OsWallClock, RandomSource as _, WallClock as _};
 use tokio::signal::unix::{SignalKind, signal};
 
-use super::{Finding, heat};
+use super::{Finding, Verdict, heat, trial_cluster};
 use crate::{base::config::Config, server::control, tools::import::printable};
 
-const CHECK: &str = "trial";
+pub(super) const CHECK: &str = "trial";
 /// In the data directory.
 const JOURNAL: &str = "trial.jsonl";
 
-/// Without a `template`, it takes the newest public one.
-pub(crate) async fn run(config: &Config, template: Option<&str>) -> Vec<Finding> {
-    attempt(config, template).await.unwrap_or_else(|finding| vec![finding])
+/// Without a `template`, it takes the newest public one. With a `project`, a whole cluster follows.
+pub(crate) async fn run(config: &Config, template: Option<&str>, project: Option<&str>) -> Vec<Finding> {
+    Box::pin(attempt(config, template, project)).await.unwrap_or_else(|finding| vec![finding])
 }
 
-async fn attempt(config: &Config, template: Option<&str>) -> Result<Vec<Finding>, Finding> {
+async fn attempt(
+    config: &Config,
+    template: Option<&str>,
+    project: Option<&str>,
+) -> Result<Vec<Finding>, Finding> {
     let is_off = || {
         Finding::fail(
             CHECK,
@@ -44,9 +48,13 @@ async fn attempt(config: &Config, template: Option<&str>) -> Result<Vec<Finding>
     let listen = |kind| signal(kind).map_err(|error| unprepared(error.to_string()));
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
-    let stop = async {
+    let mut stop = async |resource: &str| {
         tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
-        jeroboam_client::note!("deleting the trial's server");
+        jeroboam_client::note!("deleting the trial's {resource}");
+    };
+    let whole = match project {
+        Some(project) => Some(trial_cluster::Trial::prepare(config, settings, &session, project).await?),
+        None => None,
     };
     jeroboam_client::note!("booting a server of the template {}", printable(&template.name));
     let journal = config.member.data_dir.join(JOURNAL);
@@ -62,7 +70,7 @@ async fn attempt(config: &Config, template: Option<&str>) -> Result<Vec<Finding>
         Refusal::Busy => Finding::fail(CHECK, "another trial is running on this host", "wait for its end"),
         Refusal::Unprepared(error) => unprepared(error),
     };
-    let Outcome { probes, deletion } = Box::pin(trial.run(stop)).await.map_err(refused)?;
+    let Outcome { probes, deletion } = Box::pin(trial.run(stop("server"))).await.map_err(refused)?;
     let mut findings = match probes {
         Ok(probes) => probes.iter().map(judge).collect(),
         Err(failure) => vec![explain(failure)],
@@ -75,6 +83,14 @@ async fn attempt(config: &Config, template: Option<&str>) -> Result<Vec<Finding>
             "run the trial on this host again, which deletes them first",
         ),
     });
+    if let Some(whole) = whole {
+        if findings.iter().any(|finding| finding.verdict == Verdict::Fail) {
+            findings.push(Finding::note(CHECK, "no cluster was created", "correct the failures above first"));
+        } else {
+            jeroboam_client::note!("creating a cluster of that template");
+            findings.extend(Box::pin(whole.run(&template.name, stop("cluster"))).await);
+        }
+    }
     Ok(findings)
 }
 

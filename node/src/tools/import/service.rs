@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use http::{HeaderName, HeaderValue, Method};
+use http::{HeaderName, HeaderValue, Method, StatusCode};
 use openstack_client::{Error, Session, Target};
 use raft::platform::{OsRandom, RandomSource as _};
 use serde_json::{Map, Value};
@@ -79,6 +79,10 @@ impl Service {
         .await
     }
 
+    pub(crate) async fn delete(&self, path: &str) -> Result<(), Error> {
+        self.send(Method::DELETE, path, None, &[VERSION]).await.map(drop)
+    }
+
     /// Returns the rows under `key` from all pages, oldest first. `path` ends in `?` or `&`, and `marker`
     /// names the field that pages.
     ///
@@ -119,6 +123,7 @@ impl Service {
         let mut waits = RETRY_WAITS.into_iter();
         loop {
             let error = match self.session.ask(self.target, method.clone(), path, body, headers).await {
+                Ok(response) if response.status == StatusCode::NO_CONTENT => return Ok(Object::new()),
                 Ok(response) if response.status.is_success() => {
                     return serde_json::from_slice(&response.body)
                         .map_err(|error| self.invalid(error.to_string()));

@@ -115,6 +115,13 @@ pub(crate) struct Choices {
     /// Absent in the directory of an earlier release, which means flannel.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) network_driver: Option<NetworkDriver>,
+    /// Whether the template has the cloud controller and Cinder CSI. Absent in the directory of an earlier
+    /// release, which means no.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) cloud_addons: Option<bool>,
+    /// The domain of the service user and its project, unless that is the default one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) user_domain: Option<String>,
 }
 
 /// The choices that every run needs.
@@ -177,6 +184,10 @@ impl Choices {
                 format!("the user {}", self.user()),
             ),
             (
+                !is_first && given.user_domain.is_some() && given.user_domain != self.user_domain,
+                "another --user-domain".to_owned(),
+            ),
+            (
                 !is_first && !given.members.is_empty() && given.members != self.members,
                 "other --members; change them in inventory.yml there".to_owned(),
             ),
@@ -202,6 +213,9 @@ impl Choices {
             external_network: given.external_network.or(stored.external_network),
             dns_nameserver: given.dns_nameserver.or(stored.dns_nameserver),
             network_driver: given.network_driver.or(stored.network_driver).or(default_network_driver),
+            // Nor can a running cluster get the cloud controller.
+            cloud_addons: given.cloud_addons.or(stored.cloud_addons).or(is_new.then_some(true)),
+            user_domain: stored.user_domain.or(given.user_domain),
         })
     }
 

@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use http::Method;
 use input::percent::encoded;
-use openstack_client::{Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, Target, User};
+use openstack_client::{
+    Credentials, DomainRef, HttpTransport, Limits, Scope, Secret, Session, Target, User, users,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -17,9 +19,9 @@ pub(super) const TRUSTEE_ADMIN: &str = "trustee_admin";
 
 /// A Keystone object. In a plan, one that does not exist yet has no ID.
 #[derive(Clone, Debug)]
-struct Entity {
-    name: String,
-    id: Option<String>,
+pub(super) struct Entity {
+    pub(super) name: String,
+    pub(super) id: Option<String>,
 }
 
 /// Where a role applies.
@@ -35,6 +37,7 @@ enum Place<'a> {
 #[serde(default)]
 pub(super) struct Listed {
     pub(super) id: String,
+    name: String,
     pub(super) interface: String,
     pub(super) url: String,
 }
@@ -65,6 +68,13 @@ impl Run<'_> {
     }
 
     async fn find(&self, kind: &str, name: &str, domain: Option<&Entity>) -> Result<Entity, Error> {
+        if kind == "role" {
+            // Policies ignore the case of a role's name, but Keystone's filter may not.
+            let found =
+                self.list(kind, &[]).await?.into_iter().find(|role| role.name.eq_ignore_ascii_case(name));
+            let name = found.as_ref().map_or(name, |role| &role.name).to_owned();
+            return Ok(Entity { name, id: found.map(|role| role.id) });
+        }
         let found = match domain.map(|domain| domain.id.as_deref()) {
             None => self.list(kind, &[("name", name)]).await?,
             Some(Some(domain)) => self.list(kind, &[("name", name), ("domain_id", domain)]).await?,
@@ -93,12 +103,20 @@ impl Run<'_> {
         Ok(found)
     }
 
-    pub(super) async fn create_accounts(&self) -> Result<(), Error> {
+    /// Returns the domain of the service user and its project.
+    pub(super) async fn home_domain(&self, given: Option<&str>) -> Result<Entity, Error> {
+        match given {
+            Some(name) => self.existing("domain", name).await,
+            None => {
+                Ok(Entity { name: self.survey.default_domain.clone(), id: Some(DEFAULT_DOMAIN.to_owned()) })
+            }
+        }
+    }
+
+    pub(super) async fn create_accounts(&self, home: &Entity) -> Result<(), Error> {
         let name = &self.decisions.user;
-        let default =
-            Entity { name: self.survey.default_domain.clone(), id: Some(DEFAULT_DOMAIN.to_owned()) };
-        let project = self.provide("project", PROJECT, Some(&default)).await?;
-        let user = self.provide_user(name, &default, site::SERVICE_PASSWORD).await?;
+        let project = self.provide("project", PROJECT, Some(home)).await?;
+        let user = self.provide_user(name, home, site::SERVICE_PASSWORD).await?;
         let member = self.existing("role", "member").await?;
         let service = self.provide("role", "service", None).await?;
         for role in [&service, &member] {
@@ -121,22 +139,92 @@ impl Run<'_> {
                 self.grant(&user, &for_octavia, Place::ProjectsOf(domain)).await?;
             }
         }
+        if self.survey.has_octavia && for_octavia.id.is_some() {
+            self.note(format!(
+                "the cloud has the role {0}; if Octavia's policy demands it, a cluster's Services get load \
+                 balancers only if its creator has it: openstack role add --user USER --project PROJECT {0}",
+                for_octavia.name
+            ));
+        }
         let trustees = self.provide("domain", name, None).await?;
-        if tenants.iter().chain([&default]).any(|domain| domain.id == trustees.id) {
+        let has_tenants = trustees.id.as_deref() == Some(DEFAULT_DOMAIN)
+            || tenants.iter().chain([home]).any(|domain| domain.id == trustees.id);
+        if has_tenants {
             return Err(usage(format!(
                 "the domain {name} has tenants, so it cannot hold the trustees; choose another name with \
                  --user"
             )));
         }
         let admin = self.provide_user(TRUSTEE_ADMIN, &trustees, site::TRUSTEE_PASSWORD).await?;
-        self.grant(&admin, &self.existing("role", "admin").await?, Place::Domain(&trustees)).await
+        self.let_manage(&admin, &trustees).await
+    }
+
+    /// Gives a user the weakest role with which it can manage the users of its domain. By Keystone's default
+    /// policy, `admin` on any domain can manage the whole cloud, and `manager` works from 2024.2 on.
+    async fn let_manage(&self, user: &Entity, domain: &Entity) -> Result<(), Error> {
+        let place = Place::Domain(domain);
+        let admin = self.existing("role", "admin").await?;
+        if self.is_granted(user, &admin, place).await? {
+            return Ok(());
+        }
+        let manager = self.find("role", "manager", None).await?;
+        if manager.id.is_some() {
+            if self.is_plan && !self.is_granted(user, &manager, place).await? {
+                self.note(format!(
+                    "{} also gets the role admin, with which it can manage the whole cloud, if Keystone's \
+                     policy does not let a manager create users, as before 2024.2",
+                    user.name
+                ));
+                return self.grant(user, &manager, place).await;
+            }
+            self.grant(user, &manager, place).await?;
+            if self.may_manage(user, domain).await? {
+                return Ok(());
+            }
+        }
+        self.note(format!(
+            "{} needs the role admin on this Keystone, and can manage the whole cloud with it",
+            user.name
+        ));
+        self.grant(user, &admin, place).await
+    }
+
+    /// Tries a change of the user itself that has no effect.
+    async fn may_manage(&self, user: &Entity, domain: &Entity) -> Result<bool, Error> {
+        let scope = Scope::Domain(DomainRef::Id(domain.id.clone().unwrap_or_default()));
+        let session = self.session_of(&user.name, domain, site::TRUSTEE_PASSWORD, scope)?;
+        let path = format!("/users/{}", encoded(user.id.as_deref().unwrap_or_default()));
+        match session
+            .call(Target::KEYSTONE, Method::PATCH, &path, Some(&json!({"user": {"options": {}}})))
+            .await
+        {
+            Ok(_) => Ok(true),
+            Err(error) if error.status() == Some(403) => Ok(false),
+            // The real run exempts the user before it asks.
+            Err(error) if self.is_plan && has_expired(&error) => Ok(true),
+            Err(error) => Err(failed(error)),
+        }
+    }
+
+    fn password(&self, file: &str) -> Result<String, Error> {
+        let text = input::read(&self.setup.directory.join(file)).map_err(usage)?;
+        Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+    }
+
+    fn session_of(&self, name: &str, domain: &Entity, file: &str, scope: Scope) -> Result<Session, Error> {
+        let user = User::Name {
+            name: name.to_owned(),
+            domain: DomainRef::Id(domain.id.clone().unwrap_or_default()),
+        };
+        let credentials = Credentials::Password { user, password: Secret::new(self.password(file)?), scope };
+        let authorities = self.setup.cloud_authorities.as_deref().map(str::as_bytes);
+        let transport = HttpTransport::new(Limits::default(), authorities).map_err(failed)?;
+        Ok(Session::new(&self.survey.auth_url, credentials, Arc::new(transport)))
     }
 
     async fn provide_user(&self, name: &str, domain: &Entity, file: &str) -> Result<Entity, Error> {
         let mut user = self.find("user", name, Some(domain)).await?;
         let path = self.setup.directory.join(file);
-        let password =
-            || Ok::<_, Error>(input::read(&path).map_err(usage)?.trim_end_matches(['\r', '\n']).to_owned());
         let Some(id) = &user.id else {
             self.write_new(file, || {
                 secrets::Secret::password()
@@ -145,8 +233,14 @@ impl Run<'_> {
             })
             .await?;
             let create = async {
-                self.create("user", json!({"name": name, "domain_id": domain.id, "password": password()?}))
-                    .await
+                let fields = json!({"name": name, "domain_id": domain.id, "password": self.password(file)?});
+                match users::create(&self.setup.session, fields).await {
+                    Ok(created) => Ok(created.id),
+                    Err(error) if error.status() == Some(403) => Err(Error::Refused(format!(
+                        "{error}; if that domain is a read-only directory, begin again with --user-domain and a new --dir"
+                    ))),
+                    Err(error) => Err(failed(error)),
+                }
             };
             user.id =
                 self.act(format!("create the user {name} in the domain {}", domain.name), create).await?;
@@ -154,56 +248,74 @@ impl Run<'_> {
         };
         // A new password would lock out the members of another site.
         let exists = format!("the domain {} has a user {name} already", domain.name);
-        let file = path.display();
+        let shown = path.display();
         if !path.exists() {
             return Err(usage(format!(
-                "{exists}. If its members still run, restore {file} and the rest of their directory; for a \
+                "{exists}. If its members still run, restore {shown} and the rest of their directory; for a \
                  second installation, choose another name with --user"
             )));
         }
-        let credentials = Credentials::Password {
-            user: User::Name {
-                name: name.to_owned(),
-                domain: DomainRef::Id(domain.id.clone().unwrap_or_default()),
-            },
-            password: Secret::new(password()?),
-            scope: Scope::None,
-        };
-        let transport =
-            HttpTransport::new(Limits::default(), self.setup.cloud_authorities.as_deref().map(str::as_bytes))
-                .map_err(failed)?;
-        let login = Session::new(&self.survey.auth_url, credentials, Arc::new(transport)).granted().await;
-        let fix = format!("to restore it, run: openstack user set --enable --password-prompt {id}");
-        login.map_err(|error| {
-            Error::Refused(format!(
-                "{exists}, and its login with the password in {file} failed: {error}; {fix}"
-            ))
-        })?;
+        let record = users::show(&self.setup.session, id).await.map_err(failed)?;
+        let unexempt = record.filter(|record| !record.open_exemptions().is_empty());
+        match self.session_of(name, domain, file, Scope::None)?.granted().await {
+            Ok(_) => {}
+            // Keystone says so only for the right password, which the exemption makes valid again.
+            Err(error) if unexempt.is_some() && has_expired(&error) => {}
+            Err(error) => {
+                return Err(Error::Refused(format!(
+                    "{exists}, and its login with the password in {shown} failed: {error}; to restore it, run: \
+                     openstack user set --enable --password-prompt {id}"
+                )));
+            }
+        }
+        if let Some(record) = unexempt {
+            let exempt = async { users::exempt(&self.setup.session, &record).await.map_err(failed) };
+            self.act(format!("exempt {name} from password expiry and lockout"), exempt).await?;
+        }
         Ok(user)
     }
 
-    async fn grant(&self, user: &Entity, role: &Entity, place: Place<'_>) -> Result<(), Error> {
-        let (target, start, end, words) = match place {
-            Place::Project(project) => (project, "/projects", "", "in the project"),
-            Place::Domain(domain) => (domain, "/domains", "", "on the domain"),
-            Place::ProjectsOf(domain) => {
-                (domain, "/OS-INHERIT/domains", "/inherited_to_projects", "in all projects of the domain")
-            }
-        };
-        let ids = [target, user, role].map(|entity| entity.id.as_deref().map(encoded));
-        let path = if let [Some(target), Some(user), Some(role)] = ids {
-            format!("{start}/{target}/users/{user}/roles/{role}{end}")
-        } else {
-            String::new()
-        };
-        let call = async |method| self.setup.session.call(Target::KEYSTONE, method, &path, None).await;
-        if !path.is_empty() {
-            match call(Method::GET).await {
-                Err(error) if error.status() == Some(404) => {}
-                result => return result.map(drop).map_err(failed),
-            }
+    async fn is_granted(&self, user: &Entity, role: &Entity, place: Place<'_>) -> Result<bool, Error> {
+        let Some(path) = place.path(user, role) else { return Ok(false) };
+        match self.setup.session.call(Target::KEYSTONE, Method::GET, &path, None).await {
+            Err(error) if error.status() == Some(404) => Ok(false),
+            result => result.map(|_| true).map_err(failed),
         }
-        let action = format!("give {} the role {} {words} {}", user.name, role.name, target.name);
-        self.act(action, async { call(Method::PUT).await.map_err(failed) }).await.map(drop)
     }
+
+    async fn grant(&self, user: &Entity, role: &Entity, place: Place<'_>) -> Result<(), Error> {
+        if self.is_granted(user, role, place).await? {
+            return Ok(());
+        }
+        let path = place.path(user, role).unwrap_or_default();
+        let put = async {
+            self.setup.session.call(Target::KEYSTONE, Method::PUT, &path, None).await.map_err(failed)
+        };
+        self.act(format!("give {} the role {} {}", user.name, role.name, place.words()), put).await.map(drop)
+    }
+}
+
+impl Place<'_> {
+    fn words(self) -> String {
+        match self {
+            Self::Project(project) => format!("in the project {}", project.name),
+            Self::Domain(domain) => format!("on the domain {}", domain.name),
+            Self::ProjectsOf(domain) => format!("in all projects of the domain {}", domain.name),
+        }
+    }
+
+    /// Returns the path of an assignment; `None` in a plan, while a part of it does not exist.
+    fn path(self, user: &Entity, role: &Entity) -> Option<String> {
+        let (target, start, end) = match self {
+            Self::Project(project) => (project, "/projects", ""),
+            Self::Domain(domain) => (domain, "/domains", ""),
+            Self::ProjectsOf(domain) => (domain, "/OS-INHERIT/domains", "/inherited_to_projects"),
+        };
+        let [target, user, role] = [target, user, role].map(|entity| entity.id.as_deref().map(encoded));
+        Some(format!("{start}/{}/users/{}/roles/{}{end}", target?, user?, role?))
+    }
+}
+
+fn has_expired(error: &openstack_client::Error) -> bool {
+    matches!(error, openstack_client::Error::Credentials(message) if message.contains("password is expired"))
 }

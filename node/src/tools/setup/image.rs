@@ -157,6 +157,19 @@ impl Run<'_> {
                 glance::CLOUD_INIT_REMEDY
             ));
         }
+        if self
+            .setup
+            .image
+            .as_ref()
+            .and_then(|source| source.file.as_ref())
+            .is_some_and(|file| file.format != "raw")
+            && self.has_ceph().await
+        {
+            self.note(format!(
+                "Glance uses Ceph, which clones only raw images, so nodes of {ident} boot slowly or not at all; \
+                 convert it with `qemu-img convert -O raw`, and give that file to --image"
+            ));
+        }
         let version = image.kube_version.as_deref().and_then(KubeVersion::parse);
         if let Some(warning) = version.and_then(|version| support::warning(version, OsWallClock.now_ms())) {
             self.note(format!("the image {ident}: {warning}"));
@@ -167,6 +180,13 @@ impl Run<'_> {
             ));
         }
         Ok(Some(image))
+    }
+
+    /// Glance names its stores only if it is configured for several.
+    async fn has_ceph(&self) -> bool {
+        let stores =
+            self.setup.session.get::<Value>(Target::GLANCE, "/info/stores/detail").await.unwrap_or_default();
+        stores["stores"].as_array().into_iter().flatten().any(|store| store["type"] == "rbd")
     }
 
     async fn compare_properties(&self, file: &ImageFile, image: &Image) -> Result<(), Error> {

@@ -14,6 +14,7 @@
 
 mod choices;
 mod disk;
+mod domains;
 mod identity;
 mod image;
 mod publish;
@@ -26,7 +27,12 @@ use std::{cell::RefCell, net::IpAddr, path::PathBuf};
 
 use openstack_client::Session;
 
-use self::{choices::Decisions, report::Report, survey::Survey};
+use self::{
+    choices::Decisions,
+    domains::{Domains, MAX_DOMAINS},
+    report::Report,
+    survey::Survey,
+};
 pub(crate) use self::{
     choices::{ApiUrl, Choices, NetworkDriver},
     image::ImageSource,
@@ -66,6 +72,9 @@ impl Setup {
             .merge(&Choices { cloud: Some(survey.cloud()), image, ..self.given.clone() }, &self.directory)?;
         if choices.domains.is_empty() {
             choices.domains.push(survey.default_domain.clone());
+            choices.domains.extend(survey.domains.with_tenants.iter().cloned());
+            // As a later run sorts them.
+            choices.domains.sort();
         }
         let report = RefCell::new(Report::new(is_plan, survey.describe()));
         let run = Run { setup: self, decisions: choices.decide()?, survey, is_plan, report };
@@ -73,8 +82,10 @@ impl Setup {
             run.remember(&choices).await?;
         }
         run.note_weak_choices();
-        run.write_site().await?;
-        run.create_accounts().await?;
+        run.note_other_domains();
+        let home = run.home_domain(choices.user_domain.as_deref()).await?;
+        run.write_site(&home).await?;
+        run.create_accounts(&home).await?;
         let image = run.provide_image(choices.image.as_deref()).await?;
         let template = match &image {
             Some(image) => Some(run.design_template(&choices, image).await?),
@@ -121,6 +132,23 @@ impl Run<'_> {
             || api_url.name().parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
         {
             self.note(format!("no node can reach {api_url}, because that is a loopback address"));
+        }
+    }
+
+    fn note_other_domains(&self) {
+        let Domains { with_tenants, unread } = &self.survey.domains;
+        for name in with_tenants.iter().chain([&self.survey.default_domain]) {
+            if !self.decisions.domains.iter().any(|served| served.eq_ignore_ascii_case(name)) {
+                let option = report::quoted(name);
+                self.note(format!(
+                    "the projects of the domain {name} cannot have clusters; add --domain {option}"
+                ));
+            }
+        }
+        if *unread > 0 {
+            self.note(format!(
+                "only {MAX_DOMAINS} domains were searched for tenants; name those of the other {unread} with --domain"
+            ));
         }
     }
 

@@ -155,5 +155,13 @@ fn describe(template: &Value) -> String {
         (None, true) => "a load balancer",
         (None, false) => "no load balancer",
     };
-    format!("publish the template {name}, with {network}, the flavor {flavor}, {volumes} and {balancer}")
+    let mut text =
+        format!("publish the template {name}, with {network}, the flavor {flavor}, {volumes} and {balancer}");
+    let labels = template["labels"].as_object().into_iter().flatten();
+    let labels =
+        Vec::from_iter(labels.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default())));
+    if !labels.is_empty() {
+        text = format!("{text}; its labels are {}", labels.join(", "));
+    }
+    text
 }

@@ -84,8 +84,8 @@ impl Report {
                 printable(reason)
             ),
             None => format!(
-                "{done} To check the way from a server to the members, run `jeroboam doctor --trial` on one \
-                 of their hosts.\n"
+                "{done} To try a whole cluster, run `jeroboam doctor --trial --trial-project PROJECT` on a \
+                 member's host.\n"
             ),
         }
     }

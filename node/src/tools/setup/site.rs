@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{
     Choices, Run,
     choices::{self, AUTOSCALER_PORT, CONFIGURATION, PEER_PORT},
-    identity::TRUSTEE_ADMIN,
+    identity::{Entity, TRUSTEE_ADMIN},
     tls, usage,
 };
 use crate::{
@@ -77,7 +77,7 @@ impl Run<'_> {
         self.act(format!("write {}", path.display()), write).await.map(drop)
     }
 
-    pub(super) async fn write_site(&self) -> Result<(), Error> {
+    pub(super) async fn write_site(&self, home: &Entity) -> Result<(), Error> {
         self.write_peer_certificates().await?;
         let has_api_ca = self.write_api_certificate().await?;
         let cloud = self.setup.cloud_authorities.as_ref();
@@ -105,7 +105,7 @@ impl Run<'_> {
                 || Ok(self.api_authority()?.into_iter().chain(for_nodes.cloned().or_else(first)).collect());
             self.write_new("etc/node-ca.pem", content).await?;
         }
-        self.write_new(CONFIGURATION, || Ok(self.configuration(has_node_ca))).await?;
+        self.write_new(CONFIGURATION, || Ok(self.configuration(has_node_ca, home))).await?;
         let hosts: String =
             self.decisions.members.iter().map(|address| format!("    \"{address}\":\n")).collect();
         self.write_new("inventory.yml", || Ok(format!("---\njeroboam:\n  hosts:\n{hosts}"))).await?;
@@ -203,7 +203,7 @@ impl Run<'_> {
         Ok(Some(certificates::read_certificates(&path)?))
     }
 
-    fn configuration(&self, has_node_ca: bool) -> String {
+    fn configuration(&self, has_node_ca: bool, home: &Entity) -> String {
         let survey = &self.survey;
         let url = &self.decisions.api_url;
         let file = |is_there, name| if is_there { format!("/etc/jeroboam/{name}") } else { String::new() };
@@ -216,7 +216,8 @@ impl Run<'_> {
             "region": survey.region,
             "interface": survey.interface.as_str(),
             "user": self.decisions.user,
-            "default_domain": survey.default_domain,
+            "domain": home.name,
+            "domain_id": home.id,
             "trustee_admin": TRUSTEE_ADMIN,
             "ca_file": file(self.setup.cloud_authorities.is_some(), "cloud-ca.pem"),
             "node_ca_file": file(has_node_ca, "node-ca.pem"),

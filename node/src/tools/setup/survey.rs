@@ -4,7 +4,7 @@ use openstack_client::{Collection, Interface, Session, Target, glance::Image, no
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Choices, Run, failed, usage};
+use super::{Choices, Run, domains::Domains, failed, usage};
 use crate::Error;
 
 const REQUIRED: [Target; 3] = [Target::NOVA, Target::NEUTRON, Target::GLANCE];
@@ -13,6 +13,8 @@ const MINIMUM: Size = Size { ram_mb: 2048, disk_gb: 10 };
 /// The size that leaves room for add-ons.
 const PREFERRED: Size = Size { ram_mb: 4096, disk_gb: 20 };
 const VOLUME_GB: u32 = 20;
+/// The prefixes of the extra specs that ask for special hardware, such as a GPU or a bare metal node.
+const SPECIAL_HARDWARE: [&str; 4] = ["resources", "pci_passthrough:", "accel:", "hw:cpu_realtime"];
 
 /// The cloud, as the administrator's token shows it.
 #[derive(Debug)]
@@ -22,6 +24,7 @@ pub(super) struct Survey {
     pub(super) interface: Interface,
     /// The name of the domain with the ID `default`.
     pub(super) default_domain: String,
+    pub(super) domains: Domains,
     pub(super) has_cinder: bool,
     pub(super) has_octavia: bool,
 }
@@ -48,7 +51,7 @@ struct Domain {
 impl Survey {
     pub(super) async fn of(session: &Session) -> Result<Self, Error> {
         let token = session.granted().await.map_err(failed)?.token.clone();
-        if token.project.is_none() || !token.roles.iter().any(|role| role.name == "admin") {
+        if token.project.is_none() || token.role("admin").is_none() {
             return Err(usage(format!(
                 "the setup needs the role admin in a project, which this login of {} lacks",
                 token.user.name
@@ -89,6 +92,7 @@ impl Survey {
             region,
             interface,
             default_domain,
+            domains: Domains::of(session).await?,
             has_cinder,
             has_octavia,
         })
@@ -168,30 +172,64 @@ impl Run<'_> {
         if !survey.has_cinder {
             self.note("without Cinder, only a cluster with three masters can be upgraded".to_owned());
         }
+        if let Some(provider) = self.provider().await? {
+            template["labels"][labels::OCTAVIA_PROVIDER.name] = provider.into();
+        }
+        let addons = [
+            (labels::CLOUD_PROVIDER_ENABLED, survey.has_octavia),
+            (labels::CINDER_CSI_ENABLED, survey.has_cinder),
+        ];
+        for (label, has_service) in addons {
+            if has_service && choices.cloud_addons == Some(true) {
+                template["labels"][label.name] = "true".into();
+            }
+        }
         Ok(template)
+    }
+
+    /// Returns Octavia's provider for the template, if the cloud's default may be OVN. That has an algorithm
+    /// of its own, and Octavia does not tell its default.
+    async fn provider(&self) -> Result<Option<String>, Error> {
+        if !self.survey.has_octavia {
+            return Ok(None);
+        }
+        let listed = Collection::PROVIDERS.list(&self.setup.session, &[]).await.map_err(failed)?;
+        let has = |name: &&str| listed.iter().any(|provider| provider["name"] == *name);
+        if !has(&"ovn") {
+            return Ok(None);
+        }
+        // Only an amphora can restrict the API to address ranges by itself.
+        Ok(["amphora", "amphorav2", "ovn"].into_iter().find(has).map(str::to_owned))
     }
 }
 
 async fn flavor(session: &Session, given: Option<&str>, image: &Image) -> Result<nova::Flavor, Error> {
     let mut flavors = nova::flavors(session).await.map_err(failed)?;
-    flavors.retain(|flavor| !flavor.is_disabled);
+    // The list includes the private flavors of the administrator's project.
+    flavors.retain(|flavor| !flavor.is_disabled && flavor.is_public != Some(false));
     if let Some(ident) = given {
         let found = flavors.into_iter().find(|flavor| flavor.id == ident || flavor.name == ident);
         return found.ok_or_else(|| usage(format!("--flavor: there is no public flavor {ident}")));
     }
     flavors.sort_by_key(|flavor| (flavor.ram, flavor.vcpus, flavor.disk));
-    let smallest = |size: Size| {
+    for size in [PREFERRED, MINIMUM] {
         let ram = size.ram_mb.max(image.min_ram.unwrap_or(0));
         let disk = size.disk_gb.max(image.min_disk.unwrap_or(0));
-        flavors.iter().find(|flavor| flavor.vcpus >= 2 && flavor.ram >= ram && flavor.disk >= disk).cloned()
-    };
+        for flavor in
+            flavors.iter().filter(|flavor| flavor.vcpus >= 2 && flavor.ram >= ram && flavor.disk >= disk)
+        {
+            let specs = nova::extra_specs(session, &flavor.id).await.map_err(failed)?;
+            if !specs.keys().any(|key| SPECIAL_HARDWARE.iter().any(|prefix| key.starts_with(prefix))) {
+                return Ok(flavor.clone());
+            }
+        }
+    }
     let gib = MINIMUM.ram_mb / 1024;
     let disk = MINIMUM.disk_gb;
-    let missing = format!(
-        "no public flavor has 2 CPUs, {gib} GiB of memory and a disk of {disk} GB; create one, or name one \
-         with --flavor"
-    );
-    [PREFERRED, MINIMUM].into_iter().find_map(smallest).ok_or_else(|| usage(missing))
+    Err(usage(format!(
+        "no public flavor has 2 CPUs, {gib} GiB of memory and a disk of {disk} GB, without special hardware; \
+         create one, or name one with --flavor"
+    )))
 }
 
 /// Returns an ID, because a tenant may give a network of its own the same name.

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{CLUSTER_KEY, Client, MARK_KEY};
 use crate::{
     ledger::Entry,
-    observation::{Permission, Remote, Resource},
+    observation::{Family, Permission, Remote, Resource},
     role::Role,
     spec::{Balancer, Ipv6Subnet, Network, Node, NodeId, Spec, Tier},
 };
@@ -148,13 +148,15 @@ impl Client<'_> {
         let (cidr, remote_group) = match remote {
             Remote::Cidr(cidr) => (Some(cidr), None),
             Remote::Group(group) | Remote::Ipv6Group(group) => (None, Some(group)),
+            Remote::Outside(_) => (None, None),
         };
-        let is_ipv6 = matches!(remote, Remote::Ipv6Group(_)) || cidr.is_some_and(|cidr| cidr.contains(':'));
+        let is_ipv6 = matches!(remote, Remote::Ipv6Group(_) | Remote::Outside(Family::Ipv6))
+            || cidr.is_some_and(|cidr| cidr.contains(':'));
         without_nulls(json!({
             "security_group_id": group,
             "description": self.tag(),
-            "direction": "ingress",
-            "protocol": protocol,
+            "direction": if matches!(remote, Remote::Outside(_)) { "egress" } else { "ingress" },
+            "protocol": Some(protocol).filter(|protocol| !protocol.is_empty()),
             "ethertype": if is_ipv6 { "IPv6" } else { "IPv4" },
             "port_range_min": ports.map(|(first, _)| first),
             "port_range_max": ports.map(|(_, last)| last),

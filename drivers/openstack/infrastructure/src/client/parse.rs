@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{MARK_KEY, wire};
 use crate::{
-    observation::{Claim, Health, Member, ObservedRule, Parts, Permission, Remote, Resource},
+    observation::{Claim, Family, Health, Member, ObservedRule, Parts, Permission, Remote, Resource},
     role::Kind,
 };
 
@@ -43,6 +43,7 @@ pub(super) fn resource(kind: Kind, found: &wire::Resource, tag: &str) -> Option<
         lacks_port_security: found.port_security_enabled.value() == Some(false),
         has_routes: !found.routes.items().is_empty(),
         blocks_egress: group_blocks_egress(found),
+        open_egress: found.security_group_rules.items().iter().filter_map(|rule| open_egress(rule)).collect(),
         lacks_gateway: found.lacks_gateway,
         is_disabled: found.admin_state_up.value() == Some(false),
         security_groups: found
@@ -99,6 +100,15 @@ fn servers(found: &wire::Resource) -> Vec<String> {
 fn group_blocks_egress(group: &wire::Resource) -> bool {
     let Some(rules) = group.security_group_rules.get() else { return false };
     !rules.iter().any(|rule| lets_tcp_out(rule))
+}
+
+fn open_egress(rule: &wire::Rule) -> Option<Family> {
+    let is_open = rule.direction.is("egress")
+        && matches!(rule.protocol.as_str(), None | Some("0"))
+        && matches!(rule.remote_ip_prefix.as_str(), None | Some("0.0.0.0/0" | "::/0"))
+        && rule.remote_group_id.non_empty().is_none()
+        && rule.remote_address_group_id.non_empty().is_none();
+    is_open.then_some(if rule.ethertype.is("IPv6") { Family::Ipv6 } else { Family::Ipv4 })
 }
 
 fn lets_tcp_out(rule: &wire::Rule) -> bool {

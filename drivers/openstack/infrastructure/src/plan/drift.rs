@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Action, Planner, Usable};
 use crate::{
     ledger::State,
-    observation::{Health, Member, Parts, Permission, Presence, Remote},
+    observation::{Family, Health, Member, Parts, Permission, Presence, Remote},
     role::Role,
     spec::{Node, NodeId, Rule, Source, Spec, Tier},
 };
@@ -75,8 +75,17 @@ impl Planner<'_> {
             wanted.insert(permission);
         }
         let exists = |permission: &Permission| rules.iter().any(|rule| rule.permission == *permission);
-        let missing: Vec<_> = wanted.iter().filter(|permission| !exists(permission)).cloned().collect();
+        let mut missing: Vec<_> = wanted.iter().filter(|permission| !exists(permission)).cloned().collect();
         if !missing.is_empty() {
+            // A cloud may give new groups no egress rules. They come only with a group's first rules, because
+            // its user may narrow them later.
+            if spec.has_all_rules() && !rules.iter().any(|rule| rule.is_ours) {
+                let has_ipv6 = spec.rules.iter().any(|rule| matches!(rule.source, Source::Ipv6Tier(_)));
+                let needed = [Family::Ipv4].into_iter().chain(has_ipv6.then_some(Family::Ipv6));
+                missing.extend(
+                    needed.filter(|family| !group.open_egress.contains(family)).map(Permission::egress),
+                );
+            }
             // Obsolete rules stay until these exist, so that a changed rule interrupts no traffic.
             self.act(&role, serial, Action::AddRules(missing));
             return;

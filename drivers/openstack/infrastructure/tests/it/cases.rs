@@ -465,3 +465,22 @@ async fn five_hundred_nodes_take_little_more_than_the_rate_limit_allows() {
     );
     assert!(ratio <= 1.2, "{ratio}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn new_groups_get_the_egress_that_the_cloud_does_not_give_them_but_only_once() {
+    let world = World::new();
+    world.cloud(|cloud| cloud.quirks.insert(testkit::backend::cloud::Quirk::NoDefaultEgress));
+    let spec = spec(1);
+    world.settle(Some(&spec)).await;
+    let egress = |tier| {
+        let group = world.resource("security_groups", &Role::SecurityGroup(tier));
+        let rules = group["security_group_rules"].as_array().unwrap();
+        rules.iter().filter(|rule| rule["direction"] == "egress" && rule["protocol"].is_null()).count()
+    };
+    assert_eq!([Tier::Masters, Tier::Workers].map(egress), [1, 1]);
+    world.cloud(|cloud| {
+        cloud.retain_rules(|rule| rule["direction"] != "egress" && rule["protocol"] != "icmp")
+    });
+    world.run_for(Some(&spec), 60).await;
+    assert_eq!([Tier::Masters, Tier::Workers].map(egress), [0, 0], "its user has closed it");
+}

@@ -12,6 +12,18 @@ const MEMORY_MIN: i64 = 16 << 20;
 const MEMORY_MAX: i64 = 1 << 40;
 
 impl Reader<'_> {
+    pub(super) fn enabled_by_default(&self) -> Result<Vec<String>, Error> {
+        let key = "api.enabled_by_default";
+        let known = labels::DEFAULTABLE.map(|label| label.name);
+        let names = self.list(key)?;
+        match names.iter().find(|name| !known.contains(&name.as_str())) {
+            Some(name) => {
+                Err(self.invalid(key, &format!("may name only {}, not {name:?}", known.join(", "))))
+            }
+            None => Ok(names),
+        }
+    }
+
     pub(super) fn api(&self) -> Result<Api, Error> {
         let listen = self.address("api.listen")?;
         let body_bytes = self.number("api.body_bytes", 1024, 64 << 20)?;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, num::NonZeroU32};
 use drivers_cloud::{addons::Catalog, settings::Settings};
 use drivers_core::trust::Recipients;
 use labels::Mirror;
-use openstack_client::{Credentials, DomainRef, Scope, Secret, User};
+use openstack_client::{Credentials, DomainRef, Password, Scope, Secret, User};
 
 use super::{Error, Reader};
 
@@ -175,14 +175,12 @@ impl Reader<'_> {
             })
         };
         text("password_file")?;
-        Ok(Credentials::Password {
-            user: User::Name { name: text("user")?, domain: DomainRef::Name(text("user_domain")?) },
-            password: Secret::new(self.password_file(&format!("{section}.password_file"))?),
-            scope: Scope::ProjectNamed {
-                name: text("project")?,
-                domain: DomainRef::Name(text("project_domain")?),
-            },
-        })
+        let user = User::Name { name: text("user")?, domain: DomainRef::Name(text("user_domain")?) };
+        let file = format!("{section}.password_file");
+        let password = Password::new(Secret::new(self.password_file(&file)?), self.path(&file)?);
+        let scope =
+            Scope::ProjectNamed { name: text("project")?, domain: DomainRef::Name(text("project_domain")?) };
+        Ok(self.account(user, password, scope))
     }
 }
 

@@ -1,5 +1,9 @@
 //! `[keystone]`
 
+use std::sync::Arc;
+
+use openstack_client::{Account, Credentials, Password, Scope, User};
+
 use super::{Error, Reader};
 use crate::base::config::Keystone;
 
@@ -35,14 +39,14 @@ impl Reader<'_> {
         }))
     }
 
-    fn credentials(&self) -> Result<openstack_client::Credentials, Error> {
+    fn credentials(&self) -> Result<Credentials, Error> {
         let text = |key: &str| self.optional_text(key);
         if let Some(id) = text("keystone.application_credential_id")? {
             let secret = self.secret(
                 "keystone.application_credential_secret",
                 "keystone.application_credential_secret_file",
             )?;
-            return Ok(openstack_client::Credentials::Application { id, secret });
+            return Ok(Credentials::Application { id, secret });
         }
         let hint = "must be given (or keystone.application_credential_id), so that tokens can be validated";
         let name = text("keystone.username")?.ok_or_else(|| self.invalid("keystone.username", hint))?;
@@ -54,17 +58,28 @@ impl Reader<'_> {
                 text(id)?.map_or(openstack_client::DomainRef::Name(named), openstack_client::DomainRef::Id),
             )
         };
-        Ok(openstack_client::Credentials::Password {
-            user: openstack_client::User::Name {
-                name,
-                domain: realm("keystone.user_domain_id", "keystone.user_domain_name")?,
-            },
-            password: self.secret("keystone.password", "keystone.password_file")?,
-            scope: openstack_client::Scope::ProjectNamed {
-                name: project,
-                domain: realm("keystone.project_domain_id", "keystone.project_domain_name")?,
-            },
-        })
+        let user =
+            User::Name { name, domain: realm("keystone.user_domain_id", "keystone.user_domain_name")? };
+        let domain = realm("keystone.project_domain_id", "keystone.project_domain_name")?;
+        let password = self.password("keystone.password", "keystone.password_file")?;
+        Ok(self.account(user, password, Scope::ProjectNamed { name: project, domain }))
+    }
+
+    /// As [`secret`](Self::secret), but its file is read again for each login.
+    pub(super) fn password(&self, key: &str, file: &str) -> Result<Password, Error> {
+        let secret = self.secret(key, file)?;
+        let file = if self.is_set(key)? { None } else { self.path(file)? };
+        Ok(Password::new(secret, file))
+    }
+
+    /// Sections with the same user and password share it, so that they back off together after a refusal.
+    pub(super) fn account(&self, user: User, password: Password, scope: Scope) -> Credentials {
+        let (User::Id(name) | User::Name { name, .. }) = &user;
+        let mut known = self.passwords.borrow_mut();
+        let same = known.iter().find(|(owner, known)| owner == name && **known == password);
+        let shared = same.map_or_else(|| Arc::new(password), |(_, known)| Arc::clone(known));
+        known.push((name.clone(), Arc::clone(&shared)));
+        Credentials::Account(Account::new(user, shared, scope))
     }
 
     /// Reads a secret from `key`, or else from the file named by the key `file`.

@@ -1,7 +1,7 @@
 //! `[keystone] trustee_domain_…`: the trustee domain, its administrator, and the delegated roles.
 
 use drivers_core::trust;
-use openstack_client::{Credentials, DomainRef, Scope, User};
+use openstack_client::{DomainRef, Scope, User};
 
 use super::{Error, Reader};
 use crate::base::config::Keystone;
@@ -20,19 +20,16 @@ impl Reader<'_> {
                 "must name a role: Keystone cannot create a trust without one",
             ));
         }
-        let password = self.secret(
+        let password = self.password(
             "keystone.trustee_domain_admin_password",
             "keystone.trustee_domain_admin_password_file",
         )?;
         Ok(Some(trust::Settings {
             auth_url: keystone.auth_url.clone(),
             public_url: self.optional("keystone.www_authenticate_uri", Self::url)?,
-            administrator: Credentials::Password {
-                user: self.administrator(&domain)?,
-                password,
-                scope: Scope::Domain(domain),
-            },
+            administrator: self.account(self.administrator(&domain)?, password, Scope::Domain(domain)),
             roles,
+            optional_roles: self.list("keystone.optional_trust_roles")?,
             authorities: keystone.authorities.clone(),
         }))
     }
@@ -97,10 +94,10 @@ mod tests {
         assert!(!format!("{settings:?}").contains("geheim"));
         let trustees = DomainRef::Name("trustees".to_owned());
         let user = User::Name { name: "keeper".to_owned(), domain: trustees.clone() };
-        let Credentials::Password { user: known, scope, .. } = settings.administrator else {
+        let openstack_client::Credentials::Account(account) = settings.administrator else {
             panic!("no password")
         };
-        assert_eq!((known, scope), (user, Scope::Domain(trustees)));
+        assert_eq!((account.user(), account.scope()), (&user, &Scope::Domain(trustees)));
         flags.push(("keystone.trust_roles", ""));
         assert!(load(&flags).unwrap_err().contains("keystone.trust_roles must name a role"));
     }

@@ -59,11 +59,16 @@ const ADVICE: &[(&str, &str, &str)] = &[
         "allowed_*",
         "WARNING: Jeroboam cannot enforce this restriction; its own list of extensions applies",
     ),
-    ("capi*", "*", "not needed: the driver openstack uses no management cluster"),
+    (
+        "capi*",
+        "*",
+        "not needed: the driver openstack uses no management cluster; api.enabled_by_default gives new clusters \
+         the add-ons and the healing that they had by default",
+    ),
 ];
 
 const NO_QUEUE: &str = "not needed: there is no message queue";
-const NO_TRUST: &str = "left out, because cluster_user_trust is off and every cluster would get a trust; \
+const NO_TRUST: &str = "left out, because cluster_user_trust is off and clusters would get trusts; \
                         see keystone.trustee_domain_name";
 const WORKERS: &str = "not needed: a member is one process; see runtime.workers";
 const LOG: &str = "the log goes to standard error; see log.format and log.filter";

@@ -39,10 +39,8 @@ fn sample_becomes_a_valid_configuration() {
         (keystone.interface, keystone.settings.cache_ttl),
         (openstack_client::Interface::Internal, Duration::from_secs(120))
     );
-    let openstack_client::Credentials::Password { password, .. } = keystone.credentials else {
-        panic!("no password")
-    };
-    assert_eq!(password.expose(), "service-secret $ #1");
+    let openstack_client::Credentials::Account(account) = keystone.credentials else { panic!("no password") };
+    assert_eq!(account.password().first().expose(), "service-secret $ #1");
     assert_eq!(config.drivers.trusts.unwrap().roles, ["member", "load-balancer_member"]);
 }
 

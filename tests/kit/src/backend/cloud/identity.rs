@@ -59,6 +59,12 @@ pub struct Identity {
     /// Whether any login with a trust succeeds, as the user `conductor`. A real Keystone beside this one may
     /// have created the trust.
     pub accepts_any_trust: bool,
+    /// The number of failed logins in a row that lock a user without the exemption.
+    pub lockout: Option<u32>,
+    /// By user ID, the failed logins since the last success.
+    pub failed_logins: BTreeMap<String, u32>,
+    /// Whether the passwords of all users without the exemption have expired.
+    pub passwords_have_expired: bool,
     /// Each token's description, and its expiry on the run's clock.
     tokens: BTreeMap<String, (Value, u64)>,
     issued: u64,
@@ -70,6 +76,9 @@ impl Default for Identity {
             lifetime_s: 3600,
             forbids_trusts: false,
             accepts_any_trust: false,
+            lockout: None,
+            failed_logins: BTreeMap::new(),
+            passwords_have_expired: false,
             tokens: BTreeMap::new(),
             issued: 0,
         }
@@ -103,7 +112,35 @@ impl Identity {
 }
 
 impl Cloud {
+    /// Changes a user's password, which revokes its tokens.
+    pub fn set_password(&mut self, user: &str, password: &str) {
+        if let Some(found) = self.resources.find_mut("users", user) {
+            found["password"] = password.into();
+        }
+        self.identity.tokens.retain(|_, (token, _)| token["user"]["id"] != user);
+    }
+
+    /// Applies `[security_compliance]` to a login with a password, and returns the message of a refusal.
+    fn check_password(&mut self, given: &Value) -> Option<&'static str> {
+        let user = self.referenced("users", given)?.clone();
+        let is_exempt = |option: &str| user["options"][option] == true;
+        let failures = self.identity.failed_logins.entry(text(&user, "id").to_owned()).or_default();
+        let is_locked = self.identity.lockout.is_some_and(|limit| *failures >= limit);
+        if (is_locked && !is_exempt("ignore_lockout_failure_attempts"))
+            || user["password"] != given["password"]
+        {
+            *failures += 1;
+            return Some(UNAUTHORIZED);
+        }
+        *failures = 0;
+        let has_expired = self.identity.passwords_have_expired && !is_exempt("ignore_password_expiry");
+        has_expired.then_some("The password is expired and needs to be changed for user.")
+    }
+
     pub(super) fn log_in(&mut self, request: &CloudRequest) -> Reply {
+        if let Some(message) = self.check_password(&request.body["auth"]["identity"]["password"]["user"]) {
+            return Keystone.error(401, message);
+        }
         let Some(mut token) = self.authenticate(&request.body["auth"]) else {
             return Keystone.error(401, UNAUTHORIZED);
         };
@@ -222,6 +259,12 @@ impl Cloud {
         Some(match (request.method(), &request.path()[..]) {
             ("GET", ["auth", "tokens"]) => {
                 match self.identity.find(request.header("x-subject-token"), self.pace.now) {
+                    Some(subject)
+                        if has_access_rules(&subject)
+                            && request.header("openstack-identity-access-rules").is_empty() =>
+                    {
+                        Keystone.not_found("The token")
+                    }
                     Some(subject) if may_validate(caller, &subject) => self.show_token(subject, request),
                     Some(_) => forbidden("identity:validate_token"),
                     None => Keystone.not_found("The token"),
@@ -231,6 +274,11 @@ impl Cloud {
                 forbidden("identity:get_auth_projects")
             }
             ("GET", ["auth", "projects"]) => looked(json!({"projects": self.projects_of(caller)})),
+            ("PATCH", ["users", _])
+                if self.quirks.contains(&Quirk::NoDomainManager) && !has_role(caller, "admin") =>
+            {
+                forbidden("identity:update_user")
+            }
             (_, ["OS-TRUST", ..])
                 if !credential.is_null()
                     && (credential["restricted"] == true || self.identity.forbids_trusts) =>
@@ -278,12 +326,16 @@ impl Cloud {
     }
 }
 
+fn has_role(token: &Value, name: &str) -> bool {
+    token["roles"].as_array().into_iter().flatten().any(|role| text(role, "name").eq_ignore_ascii_case(name))
+}
+
+pub(super) fn has_access_rules(token: &Value) -> bool {
+    token["application_credential"]["access_rules"].is_array()
+}
+
 /// By Keystone's policy, an impersonating trustee is not the subject of its token.
 fn may_validate(caller: &Value, subject: &Value) -> bool {
-    let is_service = caller["roles"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .any(|role| ["admin", "service"].contains(&text(role, "name")));
+    let is_service = has_role(caller, "admin") || has_role(caller, "service");
     is_service || (caller["user"]["id"] == subject["user"]["id"] && caller.get("OS-TRUST:trust").is_none())
 }

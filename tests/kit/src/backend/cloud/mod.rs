@@ -67,6 +67,10 @@ pub enum Quirk {
     MembersFail,
     /// Keystone's policy does not let users list their projects (`keystone/api/auth.py`).
     NoProjectList,
+    /// Only `admin` may change users, as before 2024.2 (`keystone/common/policies/user.py`).
+    NoDomainManager,
+    /// New security groups have no rules (`neutron/db/securitygroups_db.py`).
+    NoDefaultEgress,
 }
 
 /// The state of the fake cloud.
@@ -135,6 +139,11 @@ impl Cloud {
         let Some(token) = self.identity.find(request.header("x-auth-token"), self.pace.now) else {
             return request.service.error(401, identity::UNAUTHORIZED);
         };
+        // No rule of the tests names another service. Each skips the rules for a request that a service sends.
+        let is_from_service = self.identity.find(request.header("x-service-token"), self.pace.now).is_some();
+        if identity::has_access_rules(&token) && request.service != Service::Keystone && !is_from_service {
+            return request.service.error(401, identity::UNAUTHORIZED);
+        }
         if request.project.as_deref().is_some_and(|project| token["project"]["id"] != project) {
             return request.service.error(403, "You are not authorized to access this project.");
         }

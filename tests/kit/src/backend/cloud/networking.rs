@@ -113,7 +113,9 @@ impl Cloud {
             }
             "ports" => ("port", self.add_port(new)),
             "security_groups" => {
-                new["security_group_rules"] = json!([{"id": "egress", "direction": "egress"}]);
+                let has_egress = !self.quirks.contains(&Quirk::NoDefaultEgress);
+                let egress = has_egress.then(|| json!({"id": "egress", "direction": "egress"}));
+                new["security_group_rules"] = egress.into_iter().collect();
                 ("security_group", self.resources.add("security_groups", new))
             }
             "floatingips" => {

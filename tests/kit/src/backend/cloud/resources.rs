@@ -116,12 +116,20 @@ impl Resources {
                 resource["status"] = "active".into();
                 done(204, Value::Null, Outcome::Changed, id.to_owned())
             }
+            ("GET", ["os-extra_specs"]) => looked(
+                json!({"extra_specs": resource["extra_specs"].as_object().cloned().unwrap_or_default()}),
+            ),
             ("GET", ["payload"]) if request.header("accept") == "text/plain" => {
                 looked(resource["payload"].clone())
             }
             ("GET", ["payload"]) => service.error(406, "Wrong payload content-type."),
             ("PATCH", []) => {
-                resource.as_object_mut()?.extend(request.body[key].as_object()?.clone());
+                let mut changes = request.body[key].as_object()?.clone();
+                // Keystone keeps the options of a user that the request does not name.
+                if let Some(Value::Object(options)) = changes.remove("options") {
+                    options.into_iter().for_each(|(name, value)| resource["options"][name] = value);
+                }
+                resource.as_object_mut()?.extend(changes);
                 done(200, json!({key: resource}), Outcome::Changed, id.to_owned())
             }
             ("DELETE", []) if text(resource, "provisioning_status").starts_with("PENDING") => {
