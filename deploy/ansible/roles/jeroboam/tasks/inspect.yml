@@ -49,7 +49,9 @@
 - name: Compute the digest of this run
   ansible.builtin.set_fact:
     jeroboam_version: "{{ jeroboam_wanted.stdout.split() | last }}"
-    jeroboam_digest: "{{ [jeroboam_wanted.stdout, jeroboam_host, query('file', *jeroboam_files)] | to_json | hash('sha256') }}"
+    jeroboam_digest: "{{ [jeroboam_wanted.stdout, jeroboam_host, query('file', *files)] | to_json | hash('sha256') }}"
+  vars:
+    files: "{{ jeroboam_files | reject('in', jeroboam_passwords) | list }}"
   no_log: true
 
 - name: Decide

@@ -29,14 +29,26 @@
         path: /var/cache/jeroboam.deb
         state: absent
 
-- name: Copy the passwords and certificates
+- name: Copy the passwords
   ansible.builtin.copy:
     src: "{{ item }}"
     dest: /etc/jeroboam/
     owner: root
     group: jeroboam
     mode: "0640"
-  loop: "{{ jeroboam_files | reject('search', '/jeroboam[.]toml$') }}"
+  loop: "{{ jeroboam_passwords }}"
+  loop_control:
+    label: "{{ item | basename }}"
+  diff: false
+
+- name: Copy the certificates and other files
+  ansible.builtin.copy:
+    src: "{{ item }}"
+    dest: /etc/jeroboam/
+    owner: root
+    group: jeroboam
+    mode: "0640"
+  loop: "{{ jeroboam_files | reject('search', '/jeroboam[.]toml$') | reject('in', jeroboam_passwords) }}"
   loop_control:
     label: "{{ item | basename }}"
   diff: false

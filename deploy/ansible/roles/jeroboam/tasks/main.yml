@@ -1,4 +1,8 @@
 ---
+- name: Check the hosts' systems
+  ansible.builtin.import_tasks: check_system.yml
+  when: inventory_hostname == ansible_play_hosts_all | first
+
 - name: Compare the host with the package and the site
   ansible.builtin.import_tasks: inspect.yml
 
