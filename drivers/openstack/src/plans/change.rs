@@ -107,7 +107,7 @@ impl<'a> Request<'a> {
     }
 
     fn changed_labels(&self) -> impl Iterator<Item = &'static Label> + use<'a> {
-        changed(&self.before.spec.labels, &self.after.spec.labels)
+        changed(self.after, &self.before.spec.labels, &self.after.spec.labels)
     }
 
     fn keeps_definitions(&self) -> bool {
@@ -145,7 +145,7 @@ impl<'a> Request<'a> {
             if !has_same_image || groups::size(old) != groups::size(new) {
                 return false;
             }
-            labels.extend(changed(&old.labels, &new.labels));
+            labels.extend(changed(self.after, &old.labels, &new.labels));
         }
         !labels.is_empty()
             && labels.iter().all(|label| label.change == Change::Zones)

@@ -10,12 +10,17 @@ pub(super) fn fixed(subject: &str) -> Error {
     Error::Refused(format!("{subject} cannot be changed in a running cluster; create a new cluster instead"))
 }
 
-/// Returns the declared labels whose values differ.
-pub(super) fn changed(before: &Labels, after: &Labels) -> impl Iterator<Item = &'static Label> {
+/// Returns the declared labels whose values differ, in `cluster` or one of its groups.
+pub(super) fn changed(
+    cluster: &DesiredCluster,
+    before: &Labels,
+    after: &Labels,
+) -> impl Iterator<Item = &'static Label> {
     labels::ALL.iter().filter(|label| match (label.boolean(before), label.boolean(after)) {
-        // An add-on is off without its label.
+        // Without its label, an add-on is as the operator's default was.
         (Ok(old), Ok(new)) if label.name.ends_with("_enabled") && addons::honours(label.name) => {
-            (old == Some(true)) != (new == Some(true))
+            let default = cluster.spec.is_enabled_by_default(label.name);
+            old.unwrap_or(default) != new.unwrap_or(default)
         }
         _ => label.given(before) != label.given(after),
     })
@@ -36,7 +41,7 @@ pub(crate) fn check_settings(before: &DesiredCluster, after: &DesiredCluster) ->
     if old.pods.1 != new.pods.1 || old.services.1 != new.services.1 || old.node_prefix != new.node_prefix {
         return Err(fixed("the address ranges of pods and services"));
     }
-    for label in changed(&before.spec.labels, &after.spec.labels) {
+    for label in changed(after, &before.spec.labels, &after.spec.labels) {
         if label.change == Change::Fixed && !label.is_dormant(&after.spec) {
             return Err(fixed(&format!("the label {}", label.name)));
         }
@@ -64,7 +69,7 @@ pub(crate) fn check(before: &DesiredCluster, after: &DesiredCluster) -> Result<(
     if after.spec.label_version == 0 {
         keep_api_ranges(before, after, "until the operator has run `jeroboam upgrade finalize`")?;
     }
-    let of_cluster = Vec::from_iter(changed(&before.spec.labels, &after.spec.labels));
+    let of_cluster = Vec::from_iter(changed(after, &before.spec.labels, &after.spec.labels));
     if after.adoption.is_some()
         && let Some(Label { name, .. }) = of_cluster.iter().find(|label| addons::is_foreign(label.name))
     {
@@ -90,7 +95,7 @@ pub(crate) fn check(before: &DesiredCluster, after: &DesiredCluster) -> Result<(
 
 fn check_group(after: &DesiredCluster, old: &NodeGroup, new: &NodeGroup) -> Result<(), Error> {
     let is_fixed = |label: &&Label| label.is_per_group && label.change == Change::Fixed;
-    if let Some(Label { name, .. }) = changed(&old.labels, &new.labels).find(is_fixed) {
+    if let Some(Label { name, .. }) = changed(after, &old.labels, &new.labels).find(is_fixed) {
         return Err(Error::Refused(format!(
             "the label {name} cannot be changed; create another node group instead"
         )));

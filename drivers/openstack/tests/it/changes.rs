@@ -166,6 +166,12 @@ async fn a_setting_replaces_exactly_the_nodes_that_boot_with_it() {
     ] {
         assert!(world.affected(|after| label(after, name, value)).contains(refusal), "{name}");
     }
+    world.desired.spec.enabled_by_default = vec!["cloud_provider_enabled".to_owned()];
+    assert!(
+        world.affected(|after| label(after, "cloud_provider_enabled", "false")).contains("cannot be changed")
+    );
+    assert_eq!(world.affected(|after| label(after, "cloud_provider_enabled", "true")), "");
+    world.desired.spec.enabled_by_default.clear();
     assert_eq!(world.affected(|after| after.groups[0].node_count = 1), "master-000002 master-000001");
     let both = world.affected(|after| {
         (after.groups[0].node_count, after.spec.master_flavor_id) = (5, Some("large".to_owned()))

@@ -172,7 +172,7 @@ impl Run<'_> {
         if !survey.has_cinder {
             self.note("without Cinder, only a cluster with three masters can be upgraded".to_owned());
         }
-        if let Some(provider) = self.provider().await? {
+        if let Some(provider) = self.provider(choices).await? {
             template["labels"][labels::OCTAVIA_PROVIDER.name] = provider.into();
         }
         let addons = [
@@ -189,13 +189,17 @@ impl Run<'_> {
 
     /// Returns Octavia's provider for the template, if the cloud's default may be OVN. That has an algorithm
     /// of its own, and Octavia does not tell its default.
-    async fn provider(&self) -> Result<Option<String>, Error> {
+    async fn provider(&self, choices: &Choices) -> Result<Option<String>, Error> {
         if !self.survey.has_octavia {
             return Ok(None);
         }
         let listed = Collection::PROVIDERS.list(&self.setup.session, &[]).await.map_err(failed)?;
         let has = |name: &&str| listed.iter().any(|provider| provider["name"] == *name);
         if !has(&"ovn") {
+            return Ok(None);
+        }
+        // The clusters of an earlier release's directory could not be upgraded to a template with this label.
+        if choices.cloud_addons.is_none() && listed.len() > 1 {
             return Ok(None);
         }
         // Only an amphora can restrict the API to address ranges by itself.
