@@ -282,7 +282,8 @@ fn start() -> Result<()> {
     if options::IRONIC.is_on() {
         cloud().daemon("ironic").wait_for_http(&format!("http://127.0.0.1:{}/", ironic::PORT))?;
     }
-    cloud().daemon("nova-metadata").wait_for_http("http://127.0.0.1:15530/")?;
+    let metadata = if release() == Release::Older { "nova" } else { "nova-metadata" };
+    cloud().daemon(metadata).wait_for_http("http://127.0.0.1:15530/")?;
     cloud().command("${bin}/python -m testcloud.seed")?.run()?;
     if options::STRICT.is_on() { strict::tighten(&cloud()) } else { Ok(()) }
 }

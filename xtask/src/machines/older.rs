@@ -13,8 +13,9 @@ pub(super) const PROCESSES: &[Process] = &[
     ("glance", "glance", "${bin}/glance-api --config-file ${etc}/glance/glance-api.conf"),
     ("nova", "placement", "OS_PLACEMENT_CONFIG_DIR=${etc}/placement
         ${bin}/python ${helpers}/wsgi.py placement.wsgi:init_application() ${port:placement}"),
-    ("nova", "nova", "${bin}/nova-api-os-compute --config-file ${etc}/nova/nova.conf"),
-    ("nova", "nova-metadata", "${bin}/nova-api-metadata --config-file ${etc}/nova/nova.conf"),
+    ("nova", "nova", "${bin}/nova-api --config-file ${etc}/nova/nova.conf"),
+    // That server has both APIs.
+    ("nova", "nova-metadata", ""),
     ("octavia", "octavia",
         "${bin}/python ${helpers}/wsgi.py octavia.api.app:setup_app() ${port:octavia} --config-file ${etc}/octavia/octavia.conf"),
 ];
