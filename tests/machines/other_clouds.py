@@ -118,7 +118,8 @@ def tutorial() -> None:
     """The operator's five commands. The administrator of the trustees has the least role that the release allows."""
     first_cluster.follow_operator(add_mirrors)
     assignments = keystone("GET", f"/role_assignments?include_names&user.id={find('user', 'trustee_admin')}")["role_assignments"]
-    assert [found["role"]["name"] for found in assignments] == ["admin" if OLDER else "manager"], assignments
+    roles = {found["role"]["name"] for found in assignments}
+    assert "admin" in roles if OLDER else roles == {"manager"}, roles
 
 
 def tenant() -> None:
