@@ -15,7 +15,7 @@ jobs:
     timeout-minutes: 120
     # The tests need Debian, and create namespaces and a Docker Engine of their own.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --volume /var/lib/docker
     steps:
       - uses: actions/checkout@v4

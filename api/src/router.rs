@@ -4,7 +4,7 @@
 //! by axum, because clients rely on rules common to all routes: a trailing slash is ignored, `/v1` is
 //! optional, and a wrong method gets 405 with `Allow`. Literal routes must precede those with parameters.
 
-use std::{convert::Infallible, sync::LazyLock};
+use std::sync::LazyLock;
 
 use axum::{
     Router,
@@ -408,7 +408,7 @@ pub fn service(app: App) -> MethodRouter {
     let answer = move |request: Request| {
         let matched = TABLE.find(request.method(), request.uri().path());
         // Each layer would move an unboxed future again.
-        Box::pin(request::answer(app.shared(), matched, request)).map(Ok::<_, Infallible>)
+        Box::pin(request::answer(app.shared(), matched, request)).map(Ok::<_, !>)
     };
     let service = any_service(CatchPanic::new(tower::service_fn(answer)));
     match browsers {

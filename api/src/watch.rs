@@ -167,7 +167,7 @@ async fn stream(call: &Call<'_>, form: StreamKind) -> Result<Reply<Raw<EventStre
     };
     let stream = futures::stream::unfold(watch, |mut watch| async move {
         let piece = watch.next().await?;
-        Some((Ok::<_, std::convert::Infallible>(piece), watch))
+        Some((Ok::<_, !>(piece), watch))
     });
     Ok(event_stream(Body::from_stream(stream)))
 }

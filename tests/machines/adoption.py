@@ -100,7 +100,7 @@ def responds(address: str) -> bool:
     try:
         connection.request("GET", "/")
         return connection.getresponse().status == 200
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return False
     finally:
         connection.close()

@@ -13,10 +13,9 @@ import urllib.request
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 Json = dict[str, Any]
-T = TypeVar("T")
 
 REQUEST_TIMEOUT_S = 60
 POLL_INTERVAL_S = 3
@@ -219,7 +218,7 @@ def is_ready(node: Json) -> bool:
     return any(condition["type"] == "Ready" and condition["status"] == "True" for condition in node["status"].get("conditions", []))
 
 
-def wait_for(what: str, timeout_s: float, check: Callable[[], T | None]) -> T:
+def wait_for[T](what: str, timeout_s: float, check: Callable[[], T | None]) -> T:
     deadline = time.monotonic() + timeout_s
     while (found := check()) is None:
         require(time.monotonic() < deadline, f"timed out after {timeout_s} s waiting for {what}")

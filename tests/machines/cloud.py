@@ -7,12 +7,11 @@ import subprocess
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import openstack
 
 Json = dict[str, Any]
-T = TypeVar("T")
 
 ROOT = Path(__file__).resolve().parents[2]
 MEMBERS = Path(os.environ["TEST_CLOUD_MEMBERS"])
@@ -40,7 +39,7 @@ def log(message: str) -> None:
     print(f"  {time.strftime('%H:%M:%S')} {message}", flush=True)
 
 
-def eventually(what: str, check: Callable[[], T | None], timeout_s: float = 300) -> T:
+def eventually[T](what: str, check: Callable[[], T | None], timeout_s: float = 300) -> T:
     """Polls until `check` returns a true value. A failed assertion, and so a failed command, counts as not yet."""
     deadline, last = time.monotonic() + timeout_s, ""
     while time.monotonic() < deadline:

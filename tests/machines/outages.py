@@ -70,7 +70,7 @@ class Writer:
         try:
             connection.request("PATCH", "/api/v1/namespaces/default", patch, {"Content-Type": "application/merge-patch+json"})
             return connection.getresponse().status == 200
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return False
         finally:
             connection.close()

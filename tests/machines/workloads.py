@@ -104,7 +104,7 @@ class Availability(ContextDecorator):
         try:
             connection.request("GET", "/")
             return connection.getresponse().read().decode(errors="replace")
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return ""
         finally:
             connection.close()

@@ -8,17 +8,16 @@ import urllib.request
 from collections.abc import Callable
 from email.message import Message
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from testkit import Kit
 
-T = TypeVar("T")
 MEMBERS = (1, 2, 3)
 RESERVE_BYTES = 64 << 20
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def wait_for(what: str, condition: Callable[[], T], seconds: float = 120) -> T:
+def wait_for[T](what: str, condition: Callable[[], T], seconds: float = 120) -> T:
     """Polls until the condition returns a true value, and returns it."""
     deadline = time.monotonic() + seconds
     while True:

@@ -1,15 +1,17 @@
-//! Installs what is missing: Debian's packages on the machine, and those of PyPI, conda-forge and npm in the
-//! cache.
+//! Installs what is missing: Debian's packages on the machine, and those of conda-forge and npm in the cache.
 
 use anyhow::{Context, Result, ensure};
 
 use crate::{
-    command::{self, Command, which},
+    command::{self, Command, search_path, which},
     files::{self, cache},
     wait::Cleanup,
 };
 
-const LIMIT: u64 = 900;
+/// Seconds for one installation.
+pub(crate) const LIMIT: u64 = 900;
+/// The major version of Node.js, as in `tests/console/package.json`.
+const NODE: u32 = 26;
 
 /// For packages that have no program of their name: a program or a file that shows them to be there, from
 /// Debian or elsewhere.
@@ -32,9 +34,7 @@ const PROBES: &[(&str, &str)] = &[
     ("libvirt-dev", "/usr/include/libvirt/libvirt.h"),
     ("mariadb-client-core", "mariadb"),
     ("mariadb-server-core", "mariadbd"),
-    ("nodejs", "node"),
     ("procps", "sysctl"),
-    ("python3-dev", "python3-config"),
     ("qemu-utils", "qemu-img"),
     ("rabbitmq-server", "/usr/lib/rabbitmq"),
     ("redis-tools", "redis-check-rdb"),
@@ -43,7 +43,6 @@ const PROBES: &[(&str, &str)] = &[
 
 fn is_present(package: &str) -> bool {
     match (package, PROBES.iter().find(|(name, _)| *name == package).map_or(package, |(_, probe)| probe)) {
-        ("python3-venv", _) => cmd!("python3 -c 'import ensurepip'").succeeds(),
         // libclang-cpp does not serve bindgen.
         ("libclang-dev", _) => {
             let directories = files::list("/usr/lib").into_iter().filter(|path| path.contains("/llvm-"));
@@ -158,46 +157,6 @@ pub(crate) fn once(directory: &str, recipe: &str, fill: impl FnOnce() -> Result<
     Ok(directory.to_owned())
 }
 
-/// A virtual environment in the cache with these packages.
-pub(crate) fn python(name: &str, packages: &[&str]) -> Result<String> {
-    venv(&cache(name), &packages.join(" "), packages)
-}
-
-/// The same with exactly the versions of a requirements file.
-pub(crate) fn python_pinned(name: &str, requirements: &str) -> Result<String> {
-    venv(&cache(name), &files::read(requirements)?, &["--no-deps", "-r", requirements])
-}
-
-/// A directory for `PYTHONPATH` with these packages. The virtual environment has their requirements, and
-/// stays as it is.
-pub(crate) fn python_beside(venv: &str, directory: &str, packages: &[&str]) -> Result<()> {
-    // Some are compiled for one version of Python.
-    let recipe = format!("{} {}", packages.join(" "), cmd!("{venv}/bin/python --version").read()?);
-    let pip = cmd!(
-        "{venv}/bin/pip install -q --disable-pip-version-check --no-deps --target {directory} {packages...}"
-    );
-    once(directory, &recipe, || pip.limit(LIMIT).quietly()).map(drop)
-}
-
-fn venv(directory: &str, recipe: &str, arguments: &[&str]) -> Result<String> {
-    // It only links to its interpreter, which an upgrade may have removed, or which the machine that filled
-    // the cache had.
-    if !files::exists(&format!("{directory}/bin/python")) {
-        files::remove(directory)?;
-    }
-    once(directory, recipe, || {
-        debian(&["python3", "python3-venv"])?;
-        cmd!("python3 -m venv {directory}").quietly()?;
-        let pip = || {
-            cmd!("{directory}/bin/pip install -q --disable-pip-version-check {arguments...}")
-                .limit(LIMIT)
-                .quietly()
-        };
-        // Package indexes have short outages.
-        pip().or_else(|_| pip())
-    })
-}
-
 pub(crate) fn conda_installer() -> Option<String> {
     ["micromamba", "mamba", "conda"].into_iter().find_map(which)
 }
@@ -220,26 +179,30 @@ pub(crate) fn conda(name: &str, packages: &[&str]) -> Result<String> {
 }
 
 /// Installs the pinned npm packages that check the web console, and links them to
-/// `tests/console/node_modules`.
-pub(crate) fn npm() -> Result<()> {
-    debian(&["nodejs", "npm"])?;
+/// `tests/console/node_modules`. Returns a `PATH` with the Node.js that they need.
+pub(crate) fn npm() -> Result<String> {
+    let path = path_with_node()?;
     let directory = cache(&format!("npm-{:.12}", sha256("tests/console/package-lock.json")?));
     once(&directory, "", || {
         ["package.json", "package-lock.json"]
             .iter()
             .try_for_each(|name| files::copy(&format!("tests/console/{name}"), &format!("{directory}/")))?;
-        cmd!("npm ci --ignore-scripts --no-audit --no-fund").directory(&directory).limit(LIMIT).quietly()
+        let npm = cmd!("npm ci --ignore-scripts --no-audit --no-fund").env("PATH", &path);
+        npm.directory(&directory).limit(LIMIT).quietly()
     })?;
-    files::link(&format!("{directory}/node_modules"), "tests/console/node_modules")
+    files::link(&format!("{directory}/node_modules"), "tests/console/node_modules")?;
+    Ok(path)
 }
 
-/// The machine's Node.js if it has this major version or a later one, otherwise conda-forge's.
-pub(crate) fn node(major: u32) -> Result<String> {
-    let found = cmd!("node --version").read()?;
-    if found.trim_start_matches('v').split('.').next().and_then(|number| number.parse().ok()) >= Some(major) {
-        return Ok("node".to_owned());
+/// Takes the machine's Node.js if it is new enough, and otherwise conda-forge's.
+fn path_with_node() -> Result<String> {
+    let found = cmd!("node --version").read().unwrap_or_default();
+    let major = found.trim_start_matches('v').split('.').next().and_then(|number| number.parse().ok());
+    if major >= Some(NODE) && which("npm").is_some() {
+        return Ok(search_path());
     }
-    Ok(conda("nodejs", &[&format!("nodejs>={major}")])? + "/bin/node")
+    let prefix = conda("nodejs", &[&format!("nodejs={NODE}")])?;
+    Ok(format!("{prefix}/bin:{}", search_path()))
 }
 
 pub(crate) fn sha256(path: &str) -> Result<String> {

@@ -19,6 +19,7 @@ mod members;
 mod node_image;
 mod package;
 mod playground;
+mod python;
 mod rocksdb;
 mod services;
 mod skips;

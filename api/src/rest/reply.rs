@@ -12,7 +12,7 @@
 //! * An `Option` is null. If it is omitted instead, name the inner type with `schemars(with)`, or the schema
 //!   would allow null too.
 
-use std::{convert::Infallible, marker::PhantomData};
+use std::marker::PhantomData;
 
 use axum::body::{Body, HttpBody};
 use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode, header};
@@ -237,7 +237,7 @@ impl<L: Replies, R: Replies> Replies for Either<L, R> {
 }
 
 /// For a route that always fails.
-impl Replies for Infallible {
+impl Replies for ! {
     fn declare(_: &mut Vec<Declared>) {}
     fn into_untyped(self) -> UntypedReply {
         match self {}

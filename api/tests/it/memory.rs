@@ -1,6 +1,6 @@
 //! The memory budget of the requests in flight.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -33,7 +33,7 @@ fn request(method: &str, path: &str, token: &str, body: Body) -> Request<Body> {
 /// A request whose body never ends. It either announces `length` bytes and sends none, or sends them
 /// unannounced.
 fn unfinished(path: &str, token: &str, length: usize, announced: bool) -> Request<Body> {
-    let sent = stream::iter((!announced).then(|| Ok::<_, Infallible>(Bytes::from(vec![b' '; length]))));
+    let sent = stream::iter((!announced).then(|| Ok::<_, !>(Bytes::from(vec![b' '; length]))));
     let mut request = request("POST", path, token, Body::from_stream(sent.chain(stream::pending())));
     if announced {
         request.headers_mut().insert("content-length", length.into());

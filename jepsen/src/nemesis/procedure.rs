@@ -113,7 +113,8 @@ impl Disaster {
             FaultSpec::Damage(Damage { file: FileKind::LogWal, method: Method::Truncate, position });
         let choices = [FaultSpec::Revert, FaultSpec::Revert, FaultSpec::Rollback, truncate, FaultSpec::Wipe];
         // One cause, such as a storage outage, often hits all victims in the same way.
-        let common = Some(one_of(&choices, rng)).filter(|_| rng.percent(60));
+        let drawn = one_of(&choices, rng);
+        let common = rng.percent(60).then_some(drawn);
         let faults = (0..=members / 2).map(|_| common.unwrap_or_else(|| one_of(&choices, rng))).collect();
         let survivors = one_of(&[Survivors::Reachable, Survivors::CutOff, Survivors::Lagging], rng);
         Self::MajorityLoss(MajorityLoss { faults, survivors, hits_leader: rng.percent(70) })

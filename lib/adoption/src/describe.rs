@@ -94,11 +94,8 @@ pub fn import_request(evidence: &Evidence, driver: Driver, originals: &Originals
     };
     let mut request = pick(&originals.cluster, CLUSTER_FIELDS);
     let mut groups = Vec::from_iter(originals.groups.iter().map(|group| pick(group, GROUP_FIELDS)));
-    let description;
-    let ca;
-    if driver == Driver::Heat {
-        description = Description::Stack(stack(&rows)?);
-        ca = originals.ca.clone();
+    let (description, ca) = if driver == Driver::Heat {
+        (Description::Stack(stack(&rows)?), originals.ca.clone())
     } else {
         let servers = servers(&facts, driver, &rows, originals)?;
         for (group, row) in groups.iter_mut().zip(&rows.groups) {
@@ -113,9 +110,9 @@ pub fn import_request(evidence: &Evidence, driver: Driver, originals: &Originals
             request.insert("application_credential_id".to_owned(), json!(id));
         }
         request.insert("has_balancer".to_owned(), servers.balancer.is_some().into());
-        description = Description::Servers(Box::new(servers));
-        ca = inheritance::key_pair(&originals.objects, &rows.cluster, "ca")?;
-    }
+        let ca = inheritance::key_pair(&originals.objects, &rows.cluster, "ca")?;
+        (Description::Servers(Box::new(servers)), ca)
+    };
     let description = serde_json::to_string(&description).map_err(Error::Encoding)?;
     request.insert("source".to_owned(), driver.word().into());
     request.insert("ca_certificate".to_owned(), ca.certificate.into());

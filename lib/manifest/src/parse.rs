@@ -31,9 +31,9 @@ fn parse_as_first_release(text: &str) -> Option<Map<String, Value>> {
     if text.len() > MANIFEST_MAX {
         return None;
     }
-    let budget = serde_saphyr::budget! { max_total_scalar_bytes: yaml::EXPANDED_MAX };
-    let options = serde_saphyr::options! { budget: budget };
-    serde_saphyr::from_str_with_options(text, options).ok()
+    let budget = serde_saphyr_2::budget! { max_total_scalar_bytes: yaml::EXPANDED_MAX };
+    let options = serde_saphyr_2::options! { budget: budget };
+    serde_saphyr_2::from_str_with_options(text, options).ok()
 }
 
 /// Parses a new manifest.

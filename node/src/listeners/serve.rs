@@ -13,7 +13,6 @@
 //! pin responses beyond these limits.
 
 use std::{
-    convert::Infallible,
     io,
     pin::Pin,
     sync::{Arc, OnceLock},
@@ -219,7 +218,7 @@ async fn handle_request(
     shared: &Shared,
     info: &ConnectionInfo,
     mut request: Request<Incoming>,
-) -> Result<Response<Body>, Infallible> {
+) -> Result<Response<Body>, !> {
     if let Some(tunnels) = &shared.tunnels
         && tunnel::is_requested(&request)
     {

@@ -1,7 +1,5 @@
 //! Notifications for a `Type=notify` unit. Without `NOTIFY_SOCKET` they do nothing.
 
-use std::convert::Infallible;
-
 use sd_notify::NotifyState;
 
 /// Reports that the member is listening.
@@ -18,8 +16,8 @@ pub(crate) fn stopping() {
 }
 
 /// Pings the unit's watchdog, if it has one, for as long as the future is polled.
-pub(crate) async fn watchdog() -> Infallible {
-    let Some(timeout) = sd_notify::watchdog_enabled() else { return std::future::pending().await };
+pub(crate) async fn watchdog() -> ! {
+    let Some(timeout) = sd_notify::watchdog_enabled() else { std::future::pending::<!>().await };
     loop {
         notify(NotifyState::Watchdog);
         tokio::time::sleep(timeout / 4).await;

@@ -4,7 +4,6 @@
 //! client certificate.
 
 use std::{
-    convert::Infallible,
     io,
     pin::Pin,
     sync::{Arc, Weak},
@@ -174,10 +173,10 @@ impl ConnectionService {
 
 impl Service<http::Request<Incoming>> for ConnectionService {
     type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Infallible>> + Send>>;
+    type Error = !;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, !>> + Send>>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), !>> {
         Poll::Ready(Ok(()))
     }
 

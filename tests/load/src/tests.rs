@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeSet,
-    convert::Infallible,
     sync::{Arc, Mutex},
 };
 
@@ -20,7 +19,7 @@ use tokio::{net::TcpListener, runtime::Runtime};
 use super::*;
 use crate::call::{Found, KeyValue, frame, scattered};
 
-type Reply = Response<BoxBody<Bytes, Infallible>>;
+type Reply = Response<BoxBody<Bytes, !>>;
 
 /// Runs six clients. Returns the report, and each request with the port that it came from.
 fn run(call: Call, reply: fn() -> Reply) -> (Report, Vec<(u16, Request<Bytes>)>) {

@@ -7,7 +7,7 @@ use super::run_directory;
 use crate::{
     command::Variables,
     files::{self, cache},
-    install,
+    install, python,
     services::openstack::Process,
 };
 
@@ -49,7 +49,7 @@ pub(super) fn variables() -> Variables {
 
 pub(super) fn install(venv: &str) -> Result<()> {
     install::debian(&["genisoimage"])?;
-    install::python_beside(venv, &python_packages(), PYTHON)
+    python::beside(venv, &python_packages(), PYTHON)
 }
 
 pub(super) fn create_database() -> Result<()> {

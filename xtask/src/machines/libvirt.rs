@@ -13,7 +13,7 @@ use crate::{
     command::Variables,
     daemon::Daemon,
     files::{self, cache},
-    install,
+    install, python,
     services::openstack::Process,
 };
 
@@ -57,14 +57,14 @@ pub(super) fn install(venv: &str) -> Result<()> {
     if install::architecture()? != "amd64" {
         skip!("the node image for the libvirt host needs amd64");
     }
-    install::debian(&["gcc", "genisoimage", "libvirt-dev", "pkg-config", "python3-dev", "qemu-utils"])?;
+    install::debian(&["gcc", "genisoimage", "libvirt-dev", "pkg-config", "qemu-utils"])?;
     let root = programs();
     let arguments =
         ["install", "--download-only", "--no-install-recommends", "-oDir::State::status=/dev/null"];
     install::once(&root, &PACKAGES.join(" "), || {
         install::unpack(&root, "bookworm", &[&arguments, PACKAGES].concat())
     })?;
-    install::python_beside(venv, &python_packages(), &["libvirt-python==12.8.0"])
+    python::beside(venv, &python_packages(), &["libvirt-python==12.10.0"])
 }
 
 /// Starts libvirtd, unless it runs.

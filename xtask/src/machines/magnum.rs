@@ -8,7 +8,7 @@ use super::{OUTSIDE, cluster_api, run_directory};
 use crate::{
     command::{Variables, search_path, which},
     files::{self, cache},
-    install,
+    python,
     services::openstack::{self, OpenStack, Process},
 };
 
@@ -52,7 +52,7 @@ pub(super) fn variables() -> Variables {
 }
 
 pub(super) fn install() -> Result<()> {
-    install::python_beside(&openstack::install_magnum()?, &python_packages(), PYTHON)
+    python::beside(&openstack::install_magnum()?, &python_packages(), PYTHON)
 }
 
 pub(super) fn start(cloud: &OpenStack) -> Result<()> {

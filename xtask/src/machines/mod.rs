@@ -28,6 +28,7 @@ use crate::{
     daemon::Daemon,
     files::{self, cache, checkout},
     install, members,
+    python::Python,
     services::{
         keystone::{Keystone, PASSWORD},
         openstack::{self, OpenStack, Process, Profile},
@@ -232,7 +233,7 @@ fn install() -> Result<()> {
     if options::IRONIC.is_on() {
         ironic::install(&venv)?;
     }
-    install::python("machines/client", CLIENT)?;
+    Python::Current.venv("machines/client", CLIENT)?;
     // The S3 server and the OIDC provider of `tests/machines/services.py`.
     install::conda("machines/programs/s3", &["minio-server"])?;
     let provider = cache("machines/programs/oidc");

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use crate::{
     command::Variables,
     files::{self, cache},
-    install,
+    python::Python,
 };
 
 fn names() -> Vec<String> {
@@ -14,6 +14,11 @@ fn names() -> Vec<String> {
         .into_iter()
         .filter(|path| files::exists(&format!("{path}/requirements.txt")));
     directories.map(|path| files::base_name(&path).to_owned()).collect()
+}
+
+/// Clients from before 2025 import modules that Python has since removed.
+fn python_of(client: &str) -> Python {
+    if client.starts_with("magnum-") { Python::Old } else { Python::Current }
 }
 
 /// Installs these, or else all. One that fails does not keep the others from being installed.
@@ -28,10 +33,9 @@ pub(crate) fn install(wanted: &[&str]) -> Result<()> {
     }
     let mut missing = Vec::new();
     for name in names.iter().filter(|name| wanted.is_empty() || wanted.contains(&name.as_str())) {
-        if let Err(error) = install::python_pinned(
-            &format!("clients/{name}"),
-            &format!("jepsen/clients/{name}/requirements.txt"),
-        ) {
+        if let Err(error) = python_of(name)
+            .pinned(&format!("clients/{name}"), &format!("jepsen/clients/{name}/requirements.txt"))
+        {
             say!("{error:#}");
             missing.push(name.as_str());
         }

@@ -8,6 +8,7 @@ use crate::{
     daemon::{self, Daemon},
     files::{self, cache, checkout},
     install,
+    python::Python,
     wait::Cleanup,
 };
 
@@ -24,7 +25,7 @@ pub(crate) struct Keystone {
 pub(crate) fn install(release: Release) -> Result<String> {
     install::debian(&["curl"])?;
     match release {
-        Release::Current => install::python("keystone/venv-30.0.0", &["keystone==30.0.0", "waitress"]),
+        Release::Current => Python::Current.venv("keystone/venv-30.0.0", &["keystone==30.0.0", "waitress"]),
         Release::Older => release::install_older(),
     }
 }

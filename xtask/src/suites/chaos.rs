@@ -9,7 +9,8 @@ use crate::{
     checkpoint::Checkpoint,
     command::{self, Failed, SKIPPED, Variables},
     files::{self, cache, target},
-    install, node_image,
+    node_image,
+    python::Python,
     services::{clients, keystone::Keystone, kubernetes::Kubernetes},
     steps::in_parallel,
     wait::Cleanup,
@@ -160,7 +161,7 @@ fn verdict(statuses: impl Iterator<Item = u8>) -> u8 {
 
 pub(crate) fn fuzz(arguments: &[&str]) -> Result<()> {
     let (requests, further) = arguments.split_first().unwrap_or((&"100000", &[]));
-    let venv = install::python("schemathesis/venv-4.32.5", &["schemathesis==4.32.5"])?;
+    let venv = Python::Current.venv("schemathesis/venv-4.32.5", &["schemathesis==4.32.5"])?;
     cargo::build(&["jeroboam", "chaos"])?;
     let chaos = cargo::program("chaos");
     let member = cargo::program("jeroboam");

@@ -13,6 +13,7 @@ use crate::{
     daemon::Daemon,
     files::{self, cache, checkout},
     install, members,
+    python::Python,
     services::{keystone::PASSWORD, openstack::OpenStack},
     steps::in_parallel,
     wait::Cleanup,
@@ -25,13 +26,13 @@ struct Run {
 }
 
 fn install_python() -> Result<String> {
-    install::python_pinned("conformance/python", "tests/conformance/requirements.txt")
+    Python::Current.pinned("conformance/python", "tests/conformance/requirements.txt")
 }
 
 /// For `tests/machines/clients.py`, which runs without a network.
 pub(crate) fn install_clients() -> Result<()> {
     install_python()?;
-    install::python_pinned("conformance/rally", "tests/conformance/requirements-rally.txt").map(drop)
+    Python::Current.pinned("conformance/rally", "tests/conformance/requirements-rally.txt").map(drop)
 }
 
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {

@@ -6,15 +6,19 @@ mod quickstart;
 use anyhow::{Context, Result};
 
 use super::{selection, sources};
-use crate::{cargo, files, install};
+use crate::{cargo, files, python::Python};
 
 const REFERENCE: &str = "docs/reference/configuration.md";
+
+fn links() -> Result<()> {
+    let python = Python::Current.interpreter()?;
+    cmd!("{python} tests/docs/check_links.py").args(sources(&["*.md"])?).run()
+}
 
 pub(crate) fn check(arguments: &[&str]) -> Result<()> {
     selection(arguments, &["links", "contents", "config", "quickstart"])?.into_iter().try_for_each(|check| {
         match check {
-            "links" => install::debian(&["python3"])
-                .and_then(|()| cmd!("python3 tests/docs/check_links.py").args(sources(&["*.md"])?).run()),
+            "links" => links(),
             "contents" => book::pages().map(drop),
             "config" => cmd!("diff -u {REFERENCE} -")
                 .input(reference()?)

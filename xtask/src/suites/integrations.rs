@@ -8,6 +8,7 @@ use crate::{
     command::{self, search_path, which},
     files::{self, cache, checkout, variable},
     install, machines, members, package,
+    python::Python,
     services::{
         clients, docker,
         keystone::Keystone,
@@ -30,12 +31,11 @@ fn programs(name: &str) -> Result<String> {
 
 pub(crate) fn console(arguments: &[&str]) -> Result<()> {
     let suites = selection(arguments, &["pages", "cloud", "dev", "keystone", "scale"])?;
-    install::npm()?;
-    // For Playwright. The linters also run on Debian 12's Node.js 18.
-    let node = install::node(20)?;
+    let path = install::npm()?;
     install::debian(if variable("CHROMIUM").is_some() { &["openssl"] } else { &["openssl", "chromium"] })?;
     let browser = variable("CHROMIUM").or_else(|| which("chromium")).context("chromium is missing")?;
-    let mut variables = vec![("CHROMIUM", browser), ("JEROBOAM_BIN_DIR", programs("JEROBOAM_BIN_DIR")?)];
+    let mut variables =
+        vec![("PATH", path), ("CHROMIUM", browser), ("JEROBOAM_BIN_DIR", programs("JEROBOAM_BIN_DIR")?)];
     let mut _keystone = Cleanup::default();
     if suites.contains(&"keystone") && variable("JEROBOAM_TEST_KEYSTONE").is_none() {
         _keystone = Keystone::shared()?.up()?;
@@ -44,7 +44,7 @@ pub(crate) fn console(arguments: &[&str]) -> Result<()> {
     let _docker = suites.contains(&"dev").then(docker::up).transpose()?;
     variables.push(("BUSYBOX", docker::BUSYBOX.to_owned()));
     let files = suites.iter().map(|suite| format!("tests/console/{suite}.test.js"));
-    cmd!("{node} --test --test-concurrency=1 --test-reporter=spec {files...}").envs(&variables).run()
+    cmd!("node --test --test-concurrency=1 --test-reporter=spec {files...}").envs(&variables).run()
 }
 
 pub(crate) fn monitoring() -> Result<()> {
@@ -53,7 +53,7 @@ pub(crate) fn monitoring() -> Result<()> {
     let prometheus =
         install::once(&root, "bookworm", || install::unpack(&root, "bookworm", &["download", "prometheus"]))?
             + "/usr/bin";
-    let venv = install::python("otlp-1.46.2", &["opentelemetry-proto==1.46.2"])?;
+    let venv = Python::Current.venv("otlp-1.46.2", &["opentelemetry-proto==1.46.2"])?;
     let programs = programs("JEROBOAM_PROGRAMS")?;
     cmd!("{prometheus}/promtool check config deploy/monitoring/prometheus.yml").run()?;
     cmd!("{prometheus}/promtool test rules deploy/monitoring/alerts_test.yml").run()?;
@@ -75,7 +75,7 @@ pub(crate) fn monitoring() -> Result<()> {
 }
 
 pub(crate) fn import_magnum() -> Result<()> {
-    let venv = install::python("import/magnum-23.0.0", &["magnum==23.0.0", "waitress"])?;
+    let venv = Python::Current.venv("import/magnum-23.0.0", &["magnum==23.0.0", "waitress"])?;
     let client = "openstack-5.0.0";
     clients::install(&[client])?;
     cargo::build(&["jeroboam", "testkit"])?;

@@ -10,6 +10,7 @@ use crate::{
     cargo,
     command::{search_path, which},
     files, install,
+    python::Python,
     steps::Steps,
 };
 
@@ -77,7 +78,7 @@ fn shellcheck() -> Result<()> {
 }
 
 fn ruff() -> Result<()> {
-    let venv = install::python("ruff-0.17.8", &["ruff==0.17.8"])?;
+    let venv = Python::Current.venv("ruff-0.17.8", &["ruff==0.17.8"])?;
     let sources = &sources(&["*.py"])?;
     cmd!("{venv}/bin/ruff check --no-cache --force-exclude {sources...}").run()?;
     cmd!("{venv}/bin/ruff format --no-cache --force-exclude --check {sources...}").run()
@@ -85,7 +86,7 @@ fn ruff() -> Result<()> {
 
 /// Checks the Python that the product ships. Magnum and its libraries are only on the operator's host.
 fn mypy() -> Result<()> {
-    let venv = install::python("mypy-1.18.2", &["mypy==1.18.2"])?;
+    let venv = Python::Current.venv("mypy-2.5.0", &["mypy==2.5.0"])?;
     let sources = &sources(&["node/src/*.py"])?;
     cmd!(
         "{venv}/bin/mypy --disallow-untyped-defs --ignore-missing-imports --cache-dir /dev/null {sources...}"
@@ -94,7 +95,7 @@ fn mypy() -> Result<()> {
 }
 
 fn ansible() -> Result<()> {
-    let venv = install::python("ansible-lint-25.9.2", &["ansible-lint==25.9.2"])?;
+    let venv = Python::Current.venv("ansible-lint-26.11.1", &["ansible-lint==26.11.1"])?;
     let (_directory, work) = files::temporary()?;
     // It would leave its cache in the checkout.
     cmd!("cp -r deploy/ansible/. {work}").quietly()?;
@@ -113,13 +114,14 @@ fn workflows() -> Result<()> {
 }
 
 fn javascript() -> Result<()> {
-    install::npm()?;
+    let path = install::npm()?;
     let bin = "tests/console/node_modules/.bin";
     cmd!(
         "{bin}/eslint --config tests/console/eslint.config.js --max-warnings 0 api/src/console/assets
          tests/console"
     )
+    .env("PATH", &path)
     .run()?;
-    cmd!("{bin}/tsc --project tests/console/tsconfig.assets.json").run()?;
-    cmd!("{bin}/tsc --project tests/console/tsconfig.json").run()
+    cmd!("{bin}/tsc --project tests/console/tsconfig.assets.json").env("PATH", &path).run()?;
+    cmd!("{bin}/tsc --project tests/console/tsconfig.json").env("PATH", &path).run()
 }

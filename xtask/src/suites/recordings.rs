@@ -5,14 +5,14 @@ use anyhow::{Context, Result, ensure};
 use crate::{
     cargo,
     files::{self, cache, checkout},
-    install,
+    python::Python,
     wait::Cleanup,
 };
 
 /// Lets the real oslo.policy decide the cases of `api/tests/policy`, and records or checks the result.
 pub(crate) fn policy_vectors(check: bool) -> Result<()> {
     let path = "api/tests/policy/vectors.json";
-    let venv = install::python("policy/venv-6.0.1", &["oslo.policy==6.0.1"])?;
+    let venv = Python::Current.venv("policy/venv-6.0.1", &["oslo.policy==6.0.1"])?;
     let fresh = cmd!("{venv}/bin/python api/tests/policy/vectors.py").read_verbosely()?;
     if !check {
         return files::write(path, fresh);

@@ -4,7 +4,7 @@
 //! member has stopped, or the token is no longer accepted. Like a watch, it takes one of the member's
 //! permits, and sends comments to keep proxies from closing it.
 
-use std::{convert::Infallible, sync::Arc};
+use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -150,7 +150,7 @@ impl Relay {
                 Some(output) => format(output),
             })
         });
-        let body = stream::iter([opening]).chain(events).map(|text| Ok::<_, Infallible>(Bytes::from(text)));
+        let body = stream::iter([opening]).chain(events).map(|text| Ok::<_, !>(Bytes::from(text)));
         Ok(watch::event_stream(Body::from_stream(body)))
     }
 

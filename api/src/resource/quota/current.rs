@@ -1,7 +1,5 @@
 //! Request and response formats of `/v1/quotas`. As in Magnum, an update is a plain object, not a JSON Patch.
 
-use std::convert::Infallible;
-
 use model::quota::{CLUSTER, Quota, Resource};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -76,7 +74,7 @@ pub(crate) async fn list(call: &Call<'_>) -> Result<Reply<Listing<QuotaResponse<
 }
 
 /// `GET /v1/quotas/{project}`
-pub(crate) async fn incomplete(call: &Call<'_>) -> Result<Infallible, Error> {
+pub(crate) async fn incomplete(call: &Call<'_>) -> Result<!, Error> {
     call.allow("quota:get")?;
     Err(Error::invalid(format!("the path must include the resource: /v1/quotas/PROJECT/{CLUSTER}")))
 }

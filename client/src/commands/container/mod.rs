@@ -6,8 +6,6 @@ mod run;
 mod settings;
 pub(super) mod update;
 
-use std::convert::Infallible;
-
 use clap::{Args, Subcommand};
 use http::{Method, StatusCode};
 use serde::Deserialize;
@@ -141,7 +139,7 @@ pub(super) fn await_creation(client: &Client, request: &Request) -> Result<objec
             if let Some(own) = page.containers.iter().find(is_own) {
                 let cause = printable(own.cause().unwrap_or_default());
                 note!("jeroboam: container {}: {cause}; retrying", printable(&own.name));
-                return None::<Infallible>;
+                return None::<!>;
             }
         }
     };

@@ -233,14 +233,14 @@ struct Builder {
 impl Builder {
     fn event(&mut self, event: Event<'_>, span: Span) -> Result<(), Error> {
         let line = span.start.line();
-        let mapping = matches!(event, Event::MappingStart(..));
+        let mapping = matches!(event, Event::MappingStart { .. });
         match event {
-            Event::Scalar(text, style, anchor, tag) => {
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
                 let tag = tag.map(|tag| {
                     tag.suffix_in_namespace("tag:yaml.org,2002:")
                         .map_or_else(|| tag.original(), |name| format!("!!{name}"))
                 });
-                let plain = style == ScalarStyle::Plain;
+                let plain = matches!(style, ScalarStyle::Plain { .. });
                 // The parser writes ~ for a value that is left out.
                 let text = if plain && span.is_empty() { String::new() } else { text.into_owned() };
                 if plain && self.expects_key() {
@@ -254,7 +254,7 @@ impl Builder {
                     anchor,
                 );
             }
-            Event::Alias(anchor) => {
+            Event::Alias { anchor_id: anchor, .. } => {
                 let (node, size) = self
                     .anchors
                     .get(&anchor)
@@ -263,12 +263,13 @@ impl Builder {
                 self.count(size, line)?;
                 self.add(Node { line, ..node }, size, 0);
             }
-            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+            Event::SequenceStart { anchor_id: anchor, .. }
+            | Event::MappingStart { anchor_id: anchor, .. } => {
                 let size = Size { nodes: 1, bytes: 0, depth: 1 };
                 self.count(size, line)?;
                 self.open.push(Collection { line, anchor, mapping, children: Vec::new(), size });
             }
-            Event::SequenceEnd | Event::MappingEnd => {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
                 if let Some(Collection { line, anchor, mapping, children, size }) = self.open.pop() {
                     let value = if mapping {
                         Value::Mapping(pair_up(children)?.into())

@@ -10,7 +10,6 @@ mod wire;
 
 use std::{
     collections::BTreeMap,
-    convert::Infallible,
     sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
 };
@@ -161,9 +160,7 @@ impl Shared {
         let service = service_fn(|request| {
             let cluster = Arc::clone(&cluster);
             async move {
-                Ok::<_, Infallible>(
-                    wire::respond(request, |method, body| cluster.provider.call(method, body)).await,
-                )
+                Ok::<_, !>(wire::respond(request, |method, body| cluster.provider.call(method, body)).await)
             }
         });
         let mut builder = http2::Builder::new(TokioExecutor::new());

@@ -22,7 +22,6 @@ mod server;
 mod wire;
 
 use std::{
-    convert::Infallible,
     sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
@@ -72,7 +71,7 @@ pub(crate) struct LocalPeer {
 #[debug("Discovery({:?}, ..)", local.peers)]
 pub(crate) struct Discovery {
     local: Arc<LocalPeer>,
-    serving: BoxFuture<'static, Infallible>,
+    serving: BoxFuture<'static, !>,
 }
 
 impl Discovery {

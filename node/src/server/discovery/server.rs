@@ -1,6 +1,6 @@
 //! Answers requests on the discovery port.
 
-use std::{convert::Infallible, io, sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use raft::platform::{BoxedIo, Listener};
@@ -19,7 +19,7 @@ pub(super) const RESPONSE_TIMEOUT: Duration = invitation::TIMEOUT.saturating_add
 /// The delay after a failed accept, for example when out of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
-pub(super) async fn serve(local: Arc<LocalPeer>, mut listener: Box<dyn Listener>) -> Infallible {
+pub(super) async fn serve(local: Arc<LocalPeer>, mut listener: Box<dyn Listener>) -> ! {
     let mut connections = FuturesUnordered::new();
     loop {
         tokio::select! {

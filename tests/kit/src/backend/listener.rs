@@ -1,7 +1,6 @@
 //! The HTTP server of the mocks: connections, optional TLS, and responses.
 
 use std::{
-    convert::Infallible,
     io,
     net::SocketAddr,
     pin::pin,
@@ -42,7 +41,7 @@ const BODY: usize = 1 << 20;
 const BACKLOG: u32 = 1024;
 
 /// A response body.
-pub type Body = UnsyncBoxBody<Bytes, Infallible>;
+pub type Body = UnsyncBoxBody<Bytes, !>;
 
 /// Breaks the connection instead of responding.
 #[derive(Debug, thiserror::Error)]

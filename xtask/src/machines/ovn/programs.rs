@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 
 use crate::{
     files::{self, cache},
-    install,
+    install, python,
 };
 
 /// Debian 12's OVN is older than those that Neutron is tested with.
@@ -53,7 +53,7 @@ pub(crate) fn install() -> Result<()> {
 
 /// For the current release. The older one's environment has its own provider.
 pub(crate) fn install_python(venv: &str) -> Result<()> {
-    install::python_beside(venv, &python_packages(), PYTHON)
+    python::beside(venv, &python_packages(), PYTHON)
 }
 
 /// The programs need a newer C library than the machine may have, so they run through their own release's

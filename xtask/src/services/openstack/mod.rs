@@ -21,6 +21,7 @@ use crate::{
     daemon::Daemon,
     files::{self, cache, checkout},
     install,
+    python::Python,
     wait::{self, Cleanup},
 };
 
@@ -52,7 +53,7 @@ pub(crate) fn install(release: Release) -> Result<String> {
     install::debian(&["mariadb-server-core", "mariadb-client-core", "rabbitmq-server", "openssl"])?;
     keystone::install(release)?;
     match release {
-        Release::Current => install::python(VENV, PACKAGES),
+        Release::Current => Python::Current.venv(VENV, PACKAGES),
         Release::Older => release::install_older(),
     }
 }

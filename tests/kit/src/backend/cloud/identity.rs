@@ -289,7 +289,7 @@ impl Cloud {
                 _,
                 [kind, target, "users", user, "roles", role]
                 | ["OS-INHERIT", kind, target, "users", user, "roles", role, _],
-            ) => self.assignment(request, Some(*target).filter(|_| *kind == "projects"), user, role)?,
+            ) => self.assignment(request, (*kind == "projects").then_some(*target), user, role)?,
             _ => return None,
         })
     }

@@ -107,7 +107,6 @@ impl Kubernetes {
     }
 
     /// Stores an object under a new version. Panics if the path names no known type.
-    #[expect(clippy::panic, reason = "a mistake in the test")]
     pub fn set(&mut self, path: &str, object: Value) {
         let Some(target) = Target::parse(path) else { panic!("the fake Kubernetes API has no path {path}") };
         self.store(&target, object);
