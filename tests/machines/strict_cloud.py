@@ -3,6 +3,7 @@
 import json
 import os
 import secrets
+import time
 from pathlib import Path
 
 import requests
@@ -57,6 +58,8 @@ def plain_user(domain: str = "default", **options: bool) -> tuple[str, str]:
     user = keystone("POST", "/users", {"user": fields})["user"]["id"]
     assert "expired" in password_login(user, first).text
     keystone("POST", f"/users/{user}/password", {"user": {"original_password": first, "password": password}})
+    # The change also revokes the tokens that Keystone issues in the rest of that second.
+    time.sleep(1)
     token_of(password_login(user, password))
     change_user(user, options=options)
     return user, password
