@@ -58,7 +58,7 @@ impl Transport for Scripted {
             tokio::time::sleep(Duration::from_millis(20)).await;
             if self
                 .forgets_us
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |times| times.checked_sub(1))
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, |times| times.checked_sub(1))
                 .is_ok()
             {
                 self.cloud.lock().unwrap().identity.revoke_token(request.header("x-auth-token"));

@@ -100,6 +100,10 @@ impl Password {
             secret: attempts.accepted.clone().unwrap_or_else(|| self.first.clone()),
             modified: None,
         });
+        if reading.secret == Secret::new("") {
+            // Keystone has no empty passwords, so the login would only count towards a lockout.
+            return Err(Error::Rejected(self.refused(user, "")));
+        }
         let earlier = attempts.refusal.as_ref().filter(|refusal| refusal.of == reading);
         if let Some(refusal) = earlier.filter(|refusal| Instant::now() < refusal.until) {
             return Err(Error::Rejected(refusal.rejection.clone()));

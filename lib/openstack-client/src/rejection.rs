@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+const ENABLE_DOMAIN: &str = "`openstack domain list` shows whether its domain is enabled";
+
 /// Why an [`Account`](crate::Account) gets no token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}; {}", self.reason(), self.remedy())]
@@ -15,7 +17,8 @@ pub struct Rejection {
 /// The refusals that can be told apart.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// The password is wrong, or the user is locked or missing. Keystone hides which.
+    /// The password is wrong, the user is locked or missing, or it or its domain is disabled. Keystone hides
+    /// which.
     Password {
         /// The file that has the password, unless it is in the configuration itself.
         file: Option<PathBuf>,
@@ -57,10 +60,14 @@ impl Rejection {
     pub fn reason(&self) -> String {
         let user = &self.user;
         let detail = match &self.cause {
-            Cause::Password { .. } => "its password is wrong, or it is locked".to_owned(),
+            Cause::Password { .. } => {
+                "its password is wrong, or it is locked, or it or its domain is disabled".to_owned()
+            }
             Cause::Expired => "its password has expired".to_owned(),
             Cause::Disabled => "it is disabled".to_owned(),
-            Cause::NoRole(Place::OwnProject(project)) => format!("it has no role in its project {project}"),
+            Cause::NoRole(Place::OwnProject(project)) => {
+                format!("it has no role in its project {project}, or that project is disabled")
+            }
             Cause::NoRole(Place::Domain(domain)) => format!("it has no role on the domain {domain}"),
             Cause::NoRole(Place::Project(project)) => {
                 return format!(
@@ -77,20 +84,22 @@ impl Rejection {
         match &self.cause {
             Cause::Password { file: Some(file) } => format!(
                 "put the right password into {}, or unlock the user with `openstack user set --enable {user}` \
-                 and touch that file",
+                 and touch that file; {ENABLE_DOMAIN}",
                 file.display()
             ),
             Cause::Password { file: None } => format!(
-                "correct the configured password, or unlock the user with `openstack user set --enable {user}`"
+                "correct the configured password, or unlock the user with `openstack user set --enable {user}`; \
+                 {ENABLE_DOMAIN}"
             ),
             Cause::Expired => format!(
                 "an operator can run `openstack user set --ignore-password-expiry \
                  --ignore-change-password-upon-first-use {user}`"
             ),
             Cause::Disabled => format!("an operator can run `openstack user set --enable {user}`"),
-            Cause::NoRole(Place::OwnProject(project)) => {
-                format!("an operator can run `openstack role add --user {user} --project {project} service`")
-            }
+            Cause::NoRole(Place::OwnProject(project)) => format!(
+                "an operator can run `openstack role add --user {user} --project {project} service`, or \
+                 `openstack project set --enable {project}`"
+            ),
             Cause::NoRole(Place::Project(project)) => {
                 format!("an operator can run `openstack role add --user {user} --project {project} member`")
             }

@@ -373,7 +373,7 @@ impl Session {
             let granted = self.granted().await?;
             let request = request(self.endpoint(target, &granted)?, &granted.secret)?;
             let (response, rest) = send(request).await?;
-            if response.status != StatusCode::UNAUTHORIZED {
+            if !self.is_token_refused(target, &response, &granted).await? {
                 return Ok((response, rest));
             }
             self.invalidate(&granted).await;
@@ -384,9 +384,35 @@ impl Session {
                     ""
                 };
                 let message = response.message();
-                return Err(Error::Credentials(format!("{} answered 401: {message}{hint}", target.name)));
+                let status = response.status.as_u16();
+                return Err(Error::Credentials(format!(
+                    "{} answered {status}: {message}{hint}",
+                    target.name
+                )));
             }
             again = false;
+        }
+    }
+
+    /// Whether a response refuses the session's own token, and so says nothing about the request.
+    async fn is_token_refused(
+        &self,
+        target: Target,
+        response: &HttpResponse,
+        granted: &Granted,
+    ) -> Result<bool, Error> {
+        // Keystone answers 404 to any request with a token of a disabled project or domain.
+        let is_about_a_token = target.name == Target::KEYSTONE.name
+            && response.status == StatusCode::NOT_FOUND
+            && response.message().contains("Unable to validate token");
+        if !is_about_a_token {
+            return Ok(response.status == StatusCode::UNAUTHORIZED);
+        }
+        // The text is the same for the token that a validation asks about.
+        match self.validate_own(&granted.secret).await {
+            Ok(_) => Ok(false),
+            Err(Error::Credentials(_)) => Ok(true),
+            Err(error) => Err(error),
         }
     }
 

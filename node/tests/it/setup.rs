@@ -348,6 +348,37 @@ fn a_strict_cloud_is_read_instead_of_assumed() {
     let report = site.run("");
     assert_eq!(report["actions"], json!(["exempt jeroboam from password expiry and lockout"]));
     assert!(report["notes"].to_string().contains("add --domain 'late comers'"), "{report}");
+
+    site.backend.cloud(|cloud| {
+        let domains = cloud.resources.all("domains");
+        domains.iter_mut().find(|domain| domain["name"] == "customers").unwrap()["name"] = "clients".into();
+    });
+    let notes = site.run("")["notes"].to_string();
+    assert!(!notes.contains("clients cannot have clusters"), "the role has outlasted the name: {notes}");
+}
+
+#[test]
+fn what_an_administrator_has_disabled_is_named_and_stays_disabled() {
+    let site = Site::new();
+    site.run(&site.first_options());
+    for (kind, list, name) in
+        [("project", "projects", "service"), ("user", "users", "jeroboam"), ("domain", "domains", "jeroboam")]
+    {
+        let set_enabled = |is_enabled: bool| {
+            site.backend.cloud(|cloud| {
+                let found = cloud.resources.all(list).iter_mut().find(|found| found["name"] == name);
+                found.unwrap()["enabled"] = is_enabled.into();
+            });
+        };
+        set_enabled(false);
+        let before = site.state();
+        let output = site.run_as("admin", "");
+        let advice =
+            format!("the {kind} {name} is disabled; to enable it, run: openstack {kind} set --enable");
+        assert!(complaint(&output).contains(&advice), "{output:?}");
+        assert_eq!(site.state(), before);
+        set_enabled(true);
+    }
 }
 
 #[test]

@@ -13,7 +13,7 @@ use serde_json::json;
 use testkit::{
     RandomSource,
     backend::{
-        cloud::{Cloud, CloudRequest, PASSWORD},
+        cloud::{self, Cloud, CloudRequest, PASSWORD},
         listener,
     },
 };
@@ -167,4 +167,44 @@ async fn an_expired_password_is_named_and_works_after_its_exemption() {
     users::exempt(&administrator, &record).await.unwrap();
     sleep(Duration::from_secs(11)).await;
     member.granted().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_password_is_never_sent() {
+    let site = Site::new();
+    fs::write(site.file(), "").unwrap();
+    let member = site.member();
+    assert_eq!(cause(member.granted().await), RejectionCause::Password { file: Some(site.file()) });
+    assert_eq!(site.failures().await, 0);
+    fs::write(site.file(), PASSWORD).unwrap();
+    member.granted().await.unwrap();
+}
+
+/// Keystone's 404 for the member's own token must not read as an invalid tenant or a missing object.
+#[tokio::test(start_paused = true)]
+async fn a_disabled_project_is_blamed_on_its_own_tokens_only() {
+    let site = Site::new();
+    let member = site.member();
+    let set_enabled = async |project: &str, is_enabled: bool| {
+        site.cloud.lock().await.resources.find_mut("projects", project).unwrap()["enabled"] =
+            json!(is_enabled);
+    };
+    let tenant = site.cloud.lock().await.resources.add("projects", json!({"name": "tenant"}));
+    let tenant = tenant["id"].as_str().unwrap();
+    let token = cloud::describe_token("demo", cloud::Scope::Project(tenant), &["member"]);
+    site.cloud.lock().await.identity.add_token("tenant", token);
+    let refused = RejectionCause::NoRole(Place::Project("demo".to_owned()));
+
+    assert!(keystone::validate(&member, "tenant").await.unwrap().is_some());
+    set_enabled("demo", false).await;
+    assert_eq!(cause(keystone::validate(&member, "tenant").await), refused);
+    set_enabled("demo", true).await;
+    assert!(keystone::has_project(&member, tenant).await.unwrap());
+    set_enabled("demo", false).await;
+    assert_eq!(cause(keystone::has_project(&member, tenant).await), refused);
+
+    set_enabled("demo", true).await;
+    set_enabled(tenant, false).await;
+    assert!(keystone::validate(&member, "tenant").await.unwrap().is_none());
+    assert_eq!(site.failures().await, 0);
 }

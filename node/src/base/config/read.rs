@@ -370,8 +370,20 @@ impl<'a> Reader<'a> {
             );
         } else if password.is_empty() {
             jeroboam_client::note!("jeroboam: warning: {key} {} is empty", self.text(key)?);
+        } else if self.has_spaces_around(key) {
+            jeroboam_client::note!(
+                "jeroboam: warning: {key} {} has spaces at its start or end, which are not used as part of the \
+                 password",
+                self.text(key)?
+            );
         }
         Ok(password.to_string())
+    }
+
+    /// Whether the file of a key has spaces around its text. A pipe cannot be read again to tell.
+    fn has_spaces_around(&self, key: &str) -> bool {
+        let is_file = self.text(key).is_ok_and(|path| Path::new(path).is_file());
+        is_file && self.file(key, input::read).is_ok_and(|text| text.trim_matches('\n') != text.trim())
     }
 
     fn ca_file(&self, key: &str) -> Result<String, Error> {

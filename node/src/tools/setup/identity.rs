@@ -10,7 +10,11 @@ use openstack_client::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Run, choices, failed, site, usage};
+use super::{
+    Run, choices,
+    domains::{Domains, MAX_DOMAINS},
+    failed, report, site, usage,
+};
 use crate::Error;
 
 const DEFAULT_DOMAIN: &str = "default";
@@ -22,6 +26,28 @@ pub(super) const TRUSTEE_ADMIN: &str = "trustee_admin";
 pub(super) struct Entity {
     pub(super) name: String,
     pub(super) id: Option<String>,
+    is_disabled: bool,
+}
+
+impl Entity {
+    fn new(name: &str, found: Option<&Listed>) -> Self {
+        Self {
+            name: name.to_owned(),
+            id: found.map(|listed| listed.id.clone()),
+            is_disabled: found.is_some_and(|listed| listed.enabled == Some(false)),
+        }
+    }
+
+    /// An administrator has disabled it on purpose, so the setup does not enable it.
+    fn require_enabled(&self, kind: &str) -> Result<(), Error> {
+        match &self.id {
+            Some(id) if self.is_disabled => Err(Error::Refused(format!(
+                "the {kind} {} is disabled; to enable it, run: openstack {kind} set --enable {id}",
+                self.name
+            ))),
+            _ => Ok(()),
+        }
+    }
 }
 
 /// Where a role applies.
@@ -38,6 +64,7 @@ enum Place<'a> {
 pub(super) struct Listed {
     pub(super) id: String,
     name: String,
+    enabled: Option<bool>,
     pub(super) interface: String,
     pub(super) url: String,
 }
@@ -72,19 +99,20 @@ impl Run<'_> {
             // Policies ignore the case of a role's name, but Keystone's filter may not.
             let found =
                 self.list(kind, &[]).await?.into_iter().find(|role| role.name.eq_ignore_ascii_case(name));
-            let name = found.as_ref().map_or(name, |role| &role.name).to_owned();
-            return Ok(Entity { name, id: found.map(|role| role.id) });
+            let name = found.as_ref().map_or(name, |role| &role.name);
+            return Ok(Entity::new(name, found.as_ref()));
         }
         let found = match domain.map(|domain| domain.id.as_deref()) {
             None => self.list(kind, &[("name", name)]).await?,
             Some(Some(domain)) => self.list(kind, &[("name", name), ("domain_id", domain)]).await?,
             Some(None) => Vec::new(),
         };
-        Ok(Entity { name: name.to_owned(), id: found.first().map(|object| object.id.clone()) })
+        Ok(Entity::new(name, found.first()))
     }
 
     async fn provide(&self, kind: &str, name: &str, domain: Option<&Entity>) -> Result<Entity, Error> {
         let mut entity = self.find(kind, name, domain).await?;
+        entity.require_enabled(kind)?;
         if entity.id.is_none() {
             let mut fields = json!({"name": name});
             if let Some(domain) = domain {
@@ -105,12 +133,13 @@ impl Run<'_> {
 
     /// Returns the domain of the service user and its project.
     pub(super) async fn home_domain(&self, given: Option<&str>) -> Result<Entity, Error> {
-        match given {
-            Some(name) => self.existing("domain", name).await,
-            None => {
-                Ok(Entity { name: self.survey.default_domain.clone(), id: Some(DEFAULT_DOMAIN.to_owned()) })
-            }
-        }
+        let Some(name) = given else {
+            let name = self.survey.default_domain.clone();
+            return Ok(Entity { name, id: Some(DEFAULT_DOMAIN.to_owned()), is_disabled: false });
+        };
+        let domain = self.existing("domain", name).await?;
+        domain.require_enabled("domain")?;
+        Ok(domain)
     }
 
     pub(super) async fn create_accounts(&self, home: &Entity) -> Result<(), Error> {
@@ -139,6 +168,7 @@ impl Run<'_> {
                 self.grant(&user, &for_octavia, Place::ProjectsOf(domain)).await?;
             }
         }
+        self.note_other_domains(&user, &member).await?;
         if self.survey.has_octavia && for_octavia.id.is_some() {
             self.note(format!(
                 "the cloud has the role {0}; if Octavia's policy demands it, a cluster's Services get load \
@@ -157,6 +187,29 @@ impl Run<'_> {
         }
         let admin = self.provide_user(TRUSTEE_ADMIN, &trustees, site::TRUSTEE_PASSWORD).await?;
         self.let_manage(&admin, &trustees).await
+    }
+
+    async fn note_other_domains(&self, user: &Entity, member: &Entity) -> Result<(), Error> {
+        let Domains { with_tenants, unread } = &self.survey.domains;
+        for name in with_tenants.iter().chain([&self.survey.default_domain]) {
+            if self.decisions.domains.iter().any(|served| served.eq_ignore_ascii_case(name)) {
+                continue;
+            }
+            // The domain may have been renamed, or an operator may have granted the role.
+            let domain = self.find("domain", name, None).await?;
+            if !self.is_granted(user, member, Place::ProjectsOf(&domain)).await? {
+                let option = report::quoted(name);
+                self.note(format!(
+                    "the projects of the domain {name} cannot have clusters; add --domain {option}"
+                ));
+            }
+        }
+        if *unread > 0 {
+            self.note(format!(
+                "only {MAX_DOMAINS} domains were searched for tenants; name those of the other {unread} with --domain"
+            ));
+        }
+        Ok(())
     }
 
     /// Gives a user the weakest role with which it can manage the users of its domain. By Keystone's default
@@ -207,8 +260,9 @@ impl Run<'_> {
     }
 
     fn password(&self, file: &str) -> Result<String, Error> {
-        let text = input::read(&self.setup.directory.join(file)).map_err(usage)?;
-        Ok(text.trim_end_matches(['\r', '\n']).to_owned())
+        // As the members read it.
+        let password = input::read_password(&self.setup.directory.join(file)).map_err(usage)?;
+        Ok(password.to_string())
     }
 
     fn session_of(&self, name: &str, domain: &Entity, file: &str, scope: Scope) -> Result<Session, Error> {
@@ -224,6 +278,7 @@ impl Run<'_> {
 
     async fn provide_user(&self, name: &str, domain: &Entity, file: &str) -> Result<Entity, Error> {
         let mut user = self.find("user", name, Some(domain)).await?;
+        user.require_enabled("user")?;
         let path = self.setup.directory.join(file);
         let Some(id) = &user.id else {
             self.write_new(file, || {

@@ -27,12 +27,7 @@ use std::{cell::RefCell, net::IpAddr, path::PathBuf};
 
 use openstack_client::Session;
 
-use self::{
-    choices::Decisions,
-    domains::{Domains, MAX_DOMAINS},
-    report::Report,
-    survey::Survey,
-};
+use self::{choices::Decisions, report::Report, survey::Survey};
 pub(crate) use self::{
     choices::{ApiUrl, Choices, NetworkDriver},
     image::ImageSource,
@@ -82,7 +77,6 @@ impl Setup {
             run.remember(&choices).await?;
         }
         run.note_weak_choices();
-        run.note_other_domains();
         let home = run.home_domain(choices.user_domain.as_deref()).await?;
         run.write_site(&home).await?;
         run.create_accounts(&home).await?;
@@ -132,23 +126,6 @@ impl Run<'_> {
             || api_url.name().parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
         {
             self.note(format!("no node can reach {api_url}, because that is a loopback address"));
-        }
-    }
-
-    fn note_other_domains(&self) {
-        let Domains { with_tenants, unread } = &self.survey.domains;
-        for name in with_tenants.iter().chain([&self.survey.default_domain]) {
-            if !self.decisions.domains.iter().any(|served| served.eq_ignore_ascii_case(name)) {
-                let option = report::quoted(name);
-                self.note(format!(
-                    "the projects of the domain {name} cannot have clusters; add --domain {option}"
-                ));
-            }
-        }
-        if *unread > 0 {
-            self.note(format!(
-                "only {MAX_DOMAINS} domains were searched for tenants; name those of the other {unread} with --domain"
-            ));
         }
     }
 

@@ -221,7 +221,7 @@ impl Cloud {
             Some(("project", reference)) => {
                 let project = self
                     .referenced("projects", reference)
-                    .filter(|project| project["id"] == user["project_id"])?;
+                    .filter(|project| project["id"] == user["project_id"] && project["enabled"] != false)?;
                 token["project"] = json!({"id": project["id"], "name": project["name"], "domain": domain});
             }
             Some(("domain", reference)) => {
@@ -255,21 +255,25 @@ impl Cloud {
         let forbidden = |action| {
             Keystone.error(403, &format!("You are not authorized to perform the requested action: {action}."))
         };
+        let subject = self.identity.find(request.header("x-subject-token"), self.pace.now);
+        if let Some(refusal) =
+            std::iter::once(caller).chain(&subject).find_map(|token| self.refuse_disabled(token))
+        {
+            return Some(refusal);
+        }
         let credential = &caller["application_credential"];
         Some(match (request.method(), &request.path()[..]) {
-            ("GET", ["auth", "tokens"]) => {
-                match self.identity.find(request.header("x-subject-token"), self.pace.now) {
-                    Some(subject)
-                        if has_access_rules(&subject)
-                            && request.header("openstack-identity-access-rules").is_empty() =>
-                    {
-                        Keystone.not_found("The token")
-                    }
-                    Some(subject) if may_validate(caller, &subject) => self.show_token(subject, request),
-                    Some(_) => forbidden("identity:validate_token"),
-                    None => Keystone.not_found("The token"),
+            ("GET", ["auth", "tokens"]) => match subject {
+                Some(subject)
+                    if has_access_rules(&subject)
+                        && request.header("openstack-identity-access-rules").is_empty() =>
+                {
+                    Keystone.not_found("The token")
                 }
-            }
+                Some(subject) if may_validate(caller, &subject) => self.show_token(subject, request),
+                Some(_) => forbidden("identity:validate_token"),
+                None => Keystone.not_found("The token"),
+            },
             ("GET", ["auth", "projects"]) if self.quirks.contains(&Quirk::NoProjectList) => {
                 forbidden("identity:get_auth_projects")
             }
@@ -291,6 +295,15 @@ impl Cloud {
                 | ["OS-INHERIT", kind, target, "users", user, "roles", role, _],
             ) => self.assignment(request, (*kind == "projects").then_some(*target), user, role)?,
             _ => return None,
+        })
+    }
+
+    /// The token of a disabled project gets 404 on every route, and not 401.
+    fn refuse_disabled(&self, token: &Value) -> Option<Reply> {
+        let id = text(&token["project"], "id");
+        let is_disabled = self.resources.find("projects", id)?["enabled"] == false;
+        is_disabled.then(|| {
+            Keystone.error(404, &format!("Unable to validate token because project {id} is disabled"))
         })
     }
 
