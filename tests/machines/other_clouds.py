@@ -281,7 +281,9 @@ def trial() -> None:
         running = pool.submit(run_trial, owner.api.current_project_id, 0)
         while wait([running], timeout=15).not_done:
             seen |= inventory() - before
-    log(str(running.result()))
+    findings = running.result()
+    log(str([finding["found"] for finding in findings if finding["about"] == "trial"]))
+    assert not [finding for finding in findings if "password of" in finding["found"]], findings
     assert {item.rpartition(" ")[0] for item in seen} >= {"server", "trust", "trustee"}, seen
     assert inventory() == before, inventory() ^ before
 

@@ -42,6 +42,11 @@ impl Record {
         EXEMPTIONS.into_iter().filter(|option| !self.options.contains_key(*option)).collect()
     }
 
+    /// Whether the date of its password's expiry counts. Keystone stores and shows one for exempt users too.
+    pub fn can_expire(&self) -> bool {
+        self.options.get("ignore_password_expiry") != Some(&Value::Bool(true))
+    }
+
     /// Whether failed logins can lock the user, if the cloud has that rule.
     pub fn can_be_locked(&self) -> bool {
         self.options.get("ignore_lockout_failure_attempts") != Some(&Value::Bool(true))

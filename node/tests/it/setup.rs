@@ -529,8 +529,10 @@ fn a_trial_names_each_failure_and_leaves_nothing() {
     };
     let before = resources();
 
+    site.backend.cloud(|cloud| cloud.quirks.insert(Quirk::NoDefaultEgress));
     let mut killed = site.trial().spawn().unwrap();
     wait_until("the server exists", || !site.list("servers").is_empty());
+    wait_until("it may send", || json!(site.list("security_groups")).to_string().contains("egress"));
     assert_eq!(site.trial_with(&[])[0]["found"], "another trial is running on this host");
     killed.kill().and_then(|()| killed.wait()).unwrap();
 

@@ -16,7 +16,10 @@ use std::{
 };
 
 use drivers_core::{DesiredCluster, Error};
-use infrastructure::{Ledger, Spec, spec::NodeId};
+use infrastructure::{
+    Ledger, Spec,
+    spec::{NodeId, Rule, Source, Tier},
+};
 use labels::Label;
 use model::{
     cluster::{Cluster, ClusterSpec},
@@ -211,12 +214,15 @@ impl Trial<'_> {
             machine.node.name = format!("jeroboam-{}-trial", self.id);
             nodes.insert(NodeId { group: "trial".to_owned(), index: 0 }, machine.node);
         }
+        // A group gets the egress rules that a cloud does not give it only with its first rule of ours.
+        let source = Source::Tier(Tier::Workers);
+        let among_workers = Rule { tier: Tier::Workers, protocol: "tcp", ports: None, source };
         Ok(Spec {
             external_network: config.external_network.clone(),
             network: config.network.clone(),
             ipv6_subnet: None,
             port_security: networks::has_port_security(desired),
-            rules: Vec::new(),
+            rules: vec![among_workers],
             balancer: None,
             balancer_address: None,
             paused: BTreeSet::new(),

@@ -47,6 +47,13 @@ pub(super) fn is_user(credentials: &Credentials, token: &Token) -> bool {
     matches!(account.user(), User::Name { name, .. } if *name == token.user.name)
 }
 
+/// Returns the time at which the password of the session's user expires, unless it is known to be exempt.
+pub(super) async fn password_expiry<'a>(session: &Session, token: &'a Token) -> Option<&'a str> {
+    let date = token.user.password_expires_at.as_deref()?;
+    let record = users::show(session, &token.user.id).await.ok().flatten();
+    record.is_none_or(|record| record.can_expire()).then_some(date)
+}
+
 /// Checks that Keystone's rules for passwords will not stop the session's user one day.
 pub(super) async fn password_rules(about: &'static str, session: &Session, token: &Token) -> Option<Finding> {
     if token.application_credential.is_some() {
@@ -58,7 +65,7 @@ pub(super) async fn password_rules(about: &'static str, session: &Session, token
          --ignore-change-password-upon-first-use {}",
         token.user.id
     );
-    if let Some(date) = &token.user.password_expires_at {
+    if let Some(date) = password_expiry(session, token).await {
         return Some(Finding::note(about, format!("the password of {user} expires at {date}"), cure));
     }
     let record = users::show(session, &token.user.id).await.ok()??;

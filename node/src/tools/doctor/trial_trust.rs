@@ -8,10 +8,10 @@ use drivers_cloud::addresses;
 use drivers_core::{Access, Identity, Trust, limit};
 use drivers_engines::kubernetes::{Client, client::with_timeout};
 use drivers_openstack::Settings;
-use openstack_client::{Collection, Error, Session};
+use openstack_client::{Collection, Credentials, Error, Scope, Session};
 use serde_json::Value;
 
-use super::{Finding, trial::CHECK};
+use super::{Finding, keystone::password_expiry, trial::CHECK};
 use crate::{base::error::one_line, tools::import::printable};
 
 /// The Secrets of the built-in add-ons that call the cloud.
@@ -39,7 +39,9 @@ pub(super) async fn check(settings: &Settings, session: &Session, kubeconfig: &V
         }
     };
     let trustee = session.with_credentials(trust.credentials());
-    let granted = match trustee.granted().await {
+    // The token of a trust may describe its trustor, so the trustee also logs in as itself.
+    let itself = session.with_credentials(unscoped(trust.credentials()));
+    let granted = match trustee.granted().await.and(itself.granted().await) {
         Ok(granted) => granted,
         Err(error) => {
             let found = format!("the cluster's trustee cannot log in: {error}");
@@ -47,7 +49,7 @@ pub(super) async fn check(settings: &Settings, session: &Session, kubeconfig: &V
         }
     };
     let mut findings = Vec::new();
-    if let Some(date) = &granted.token.user.password_expires_at {
+    if let Some(date) = password_expiry(&itself, &granted.token).await {
         let found = format!("the password of the cluster's trustee expires at {date}");
         findings.push(Finding::fail(
             CHECK,
@@ -59,6 +61,15 @@ pub(super) async fn check(settings: &Settings, session: &Session, kubeconfig: &V
         findings.extend(try_service(&trustee, collection).await);
     }
     findings
+}
+
+fn unscoped(credentials: Credentials) -> Credentials {
+    match credentials {
+        Credentials::Password { user, password, .. } => {
+            Credentials::Password { user, password, scope: Scope::None }
+        }
+        other => other,
+    }
 }
 
 /// `None` if the cloud lacks the service.
