@@ -92,11 +92,12 @@ def configure_members(with_openstack: bool, catalog: Path | None = None, setting
 class Tenant:
     def __init__(self, name: str, endpoint: str | None = None, username: str | None = None) -> None:
         """With `endpoint`, `magnum` calls that URL instead of the catalog's. With `username`, it acts as that user of the project."""
-        self.name, self.endpoint, self.username = name, endpoint, username or name
-        self.api = openstack.connect(cloud=name, auth={"username": self.username})
+        self.name, self.endpoint, self.username = name, endpoint, username
+        self.api = openstack.connect(cloud=name, auth={"username": username} if username else {})
 
     def cli(self, *arguments: str) -> str:
-        return run("openstack", "--os-cloud", self.name, "--os-username", self.username, *arguments)
+        user = ["--os-username", self.username] if self.username else []
+        return run("openstack", "--os-cloud", self.name, *user, *arguments)
 
     def magnum(self, method: str, path: str, body: object = None, dry_run: bool = False) -> Any:
         """A read is repeated, because a member may just have been killed."""

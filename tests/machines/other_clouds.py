@@ -51,8 +51,8 @@ WITHOUT_ADD_ONS = {"labels": {"cloud_provider_enabled": "false", "cinder_csi_ena
 
 
 def web() -> Cluster:
-    """The tutorial's cluster. An application credential ignores the user's name."""
-    return Cluster(Tenant("tenant", username="demo"), "web")
+    """The tutorial's cluster."""
+    return Cluster(Tenant("tenant"), "web")
 
 
 def request(token: str, method: str, path: str, body: Json | None = None, host: str = HOSTS[0]) -> urllib3.BaseHTTPResponse:

@@ -353,7 +353,8 @@ fn a_strict_cloud_is_read_instead_of_assumed() {
         let domains = cloud.resources.all("domains");
         domains.iter_mut().find(|domain| domain["name"] == "customers").unwrap()["name"] = "clients".into();
     });
-    let notes = site.run("")["notes"].to_string();
+    let notes = String::from_utf8(site.run_as("admin", "").stdout).unwrap();
+    assert!(notes.contains("late comers cannot have clusters"), "{notes}");
     assert!(!notes.contains("clients cannot have clusters"), "the role has outlasted the name: {notes}");
 }
 
