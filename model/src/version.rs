@@ -44,6 +44,10 @@ pub const OWN_LABELS: u32 = 23;
 /// The cluster version from which a cluster's trust can be [deferred](crate::cluster_secrets::DeferredTrust).
 pub const DEFERRED_TRUSTS: u32 = 23;
 
+/// The cluster version from which an adopted cluster records [the settings that its old driver has
+/// ignored](crate::cluster::adoption::Ignored).
+pub const IGNORED_SETTINGS: u32 = 23;
+
 /// The cluster version from which clusters of Magnum are adopted.
 pub const ADOPTION: u32 = 22;
 
@@ -225,7 +229,12 @@ pub fn needed(command: &Command) -> u32 {
         Command::SpecEncrypt(_) | Command::ContainerSession(_) => SERVING,
         Command::WorkloadSession(_) => POD_SESSIONS,
         Command::ClusterResync(_) => 16,
-        Command::ClusterAdopt(_) | Command::AdoptionMove(_) => ADOPTION,
+        Command::ClusterAdopt(command) => {
+            let ignores =
+                command.cluster.adoption.as_ref().is_some_and(|adoption| adoption.ignored.is_some());
+            command.cluster.wanted.label_version.max(if ignores { IGNORED_SETTINGS } else { ADOPTION })
+        }
+        Command::AdoptionMove(_) => ADOPTION,
         _ => FIRST,
     }
 }

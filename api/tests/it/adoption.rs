@@ -299,6 +299,52 @@ async fn invalid_clusters_are_refused_with_the_reason_and_without_their_keys() {
     site.get(CLUSTER, "admin").await.is(404);
 }
 
+/// The labels and the volume size with which the driver builds nodes.
+async fn in_effect(site: &Site) -> (Value, Option<u32>) {
+    let reading = site.server.handle.read(Consistency::Linearizable, soon()).await.unwrap();
+    let id = MagnumCluster::UUID.parse::<uuid::Uuid>().unwrap().into();
+    let mut cluster = model::cluster::query::by_id(&*reading.view, id).unwrap().unwrap();
+    let healing = cluster.effective_label("auto_healing_enabled").cloned();
+    cluster.adoption.unwrap().substitute(&mut cluster.wanted, &mut Default::default(), &mut []);
+    assert_eq!(healing.as_ref(), cluster.wanted.labels.get("auto_healing_enabled"));
+    (json!(cluster.wanted.labels), cluster.wanted.docker_volume_size)
+}
+
+#[tokio::test]
+async fn a_setting_that_the_old_driver_has_ignored_has_no_effect_until_its_tenant_changes_it() {
+    let site = Site::new().await;
+    let labels = json!({
+        "auto_healing_enabled": "true",
+        "master_lb_allowed_cidrs": "no range",
+        "node_drain_timeout": "5",
+        "boot_volume_size": "0",
+        "team": "shop",
+    });
+    let mut request = with(with(site.request(), "/labels", labels.clone()), "/docker_volume_size", 10);
+    request["observed_labels"] =
+        json!({"auto_healing_enabled": "false", "control_plane_availability_zones": "a,b"});
+    site.import(&request).await.is(200);
+    assert_eq!(site.get(CLUSTER, "other").await.is(200).json()["labels"], labels);
+    let mut expected = json!({
+        "auto_healing_enabled": "false",
+        "boot_volume_size": "0",
+        "control_plane_availability_zones": "a,b",
+        "team": "shop",
+    });
+    assert_eq!(in_effect(&site).await, (expected.clone(), None));
+
+    for stage in ["managed", "committing", "committed"] {
+        site.advance(stage).await.is(200);
+    }
+    // The first value counts when it returns.
+    for seconds in ["6", "5"] {
+        site.change("PATCH ", &replace("/labels/node_drain_timeout", seconds)).await.is(202);
+        site.await_update().await;
+        expected["node_drain_timeout"] = seconds.into();
+        assert_eq!(in_effect(&site).await.0, expected);
+    }
+}
+
 #[tokio::test]
 async fn each_stage_permits_its_own_requests() {
     let site = Site::new().await;

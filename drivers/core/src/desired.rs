@@ -90,7 +90,7 @@ impl DesiredCluster {
             resolved.substitute(&mut spec, &mut template);
         }
         if let Some(adoption) = &cluster.adoption {
-            adoption.substitute(&mut spec, &mut groups);
+            adoption.substitute(&mut spec, &mut template, &mut groups);
         }
         let (backend_id, engine_id) = engine_id::recorded(cluster);
         Self {

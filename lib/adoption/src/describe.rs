@@ -16,7 +16,7 @@ use crate::{
         only,
         openstack::{MagnumCluster, MagnumGroup},
     },
-    groups, inheritance,
+    groups, inheritance, observed,
 };
 
 const CLUSTER_FIELDS: &str = "uuid name project_id user_id cluster_template_id status stack_id created_at \
@@ -104,8 +104,13 @@ pub fn import_request(evidence: &Evidence, driver: Driver, originals: &Originals
             group.insert("node_count".to_owned(), json!(found.nodes.len()));
             group.insert("resolved_flavor".to_owned(), json!(found.flavor));
             group.insert("resolved_image".to_owned(), json!(found.image));
+            if let Some(bound) = autoscaler_bound(&originals.objects, driver, row) {
+                // magnum-cluster-api takes it from a label if the group has none.
+                group.entry("max_node_count").or_insert(bound.into());
+            }
         }
         request.insert("implied_labels".to_owned(), json!(implied_labels(&facts.objects)));
+        request.insert("observed_labels".to_owned(), json!(observed::labels(&facts)));
         if let Some(id) = &originals.credential {
             request.insert("application_credential_id".to_owned(), json!(id));
         }
@@ -145,9 +150,15 @@ fn stack(rows: &Rows) -> Result<Stack, Error> {
     Ok(stack)
 }
 
-/// Both drivers heal unless a label forbids it, and may take a boot volume from their configuration.
+/// The evidence has no values of annotations, so `objects` are the originals.
+fn autoscaler_bound(objects: &Objects, driver: Driver, row: &MagnumGroup) -> Option<u32> {
+    let group = objects.deployments.iter().find(|group| groups::is_for(driver, group, row))?;
+    group.metadata.annotation(observed::MAX_SIZE)?.parse().ok()
+}
+
+/// Both drivers may take a boot volume from their configuration.
 fn implied_labels(objects: &Objects) -> BTreeMap<&'static str, String> {
-    let mut labels = BTreeMap::from([("auto_healing_enabled", "true".to_owned())]);
+    let mut labels = BTreeMap::new();
     let volumes = objects.server_templates.iter().map(|template| &template.content().root_volume);
     let Some(largest) = volumes.max_by_key(|volume| volume.size_gib) else { return labels };
     if let Some(size) = largest.size_gib {
@@ -189,6 +200,7 @@ fn servers(facts: &Facts, driver: Driver, rows: &Rows, originals: &Originals) ->
         services: required_first(&ranges.services.cidr_blocks, "/clusterNetwork/services/cidrBlocks/0")?,
         public_key: originals.public_key.clone(),
         groups: node_groups(facts, driver, rows)?,
+        volume_zones: observed::volume_zones(&facts.objects),
         kubeadm: inheritance::kubeadm(originals)?,
         secrets: inheritance::secrets(&originals.objects, &rows.cluster)?,
     })

@@ -56,6 +56,9 @@ pub struct Servers {
     pub public_key: Option<String>,
     /// By their names in Magnum.
     pub groups: BTreeMap<String, NodeGroup>,
+    /// The zones of Cinder in which the old driver creates volumes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volume_zones: Vec<String>,
     pub kubeadm: Kubeadm,
     pub secrets: Secrets,
 }
@@ -166,7 +169,9 @@ impl File {
         let is_plain = path.chars().all(|char| char.is_ascii_alphanumeric() || "/._-:".contains(char))
             && !path.contains("..");
         let Some(rest) = path.strip_prefix("/etc/") else { return false };
-        is_plain && directories.iter().any(|directory| rest.starts_with(directory))
+        // The add-ons of magnum-cluster-api before 0.29 mount these from their node.
+        let is_mounted = ["kubernetes/cloud.conf", "kubernetes/cloud_ca.crt"].contains(&rest);
+        is_mounted || (is_plain && directories.iter().any(|directory| rest.starts_with(directory)))
     }
 }
 

@@ -23,8 +23,8 @@ impl Driver {
     /// Its name in reports and in the API.
     pub fn word(self) -> &'static str {
         match self {
-            Self::CapiHelm => "magnum-capi-helm",
-            Self::ClusterApi => "magnum-cluster-api",
+            Self::CapiHelm => labels::magnum::CAPI_HELM,
+            Self::ClusterApi => labels::magnum::CLUSTER_API,
             Self::Heat => "heat",
         }
     }

@@ -1,7 +1,7 @@
 //! The objects that were read about one cluster, without their secrets. They stay JSON, so that a bug report
 //! also has the fields that we do not know.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use data_encoding::HEXLOWER;
 use serde::{Deserialize, Serialize};
@@ -76,6 +76,9 @@ pub struct Evidence {
     pub keys: BTreeMap<String, Result<Option<i64>, String>>,
     pub(crate) cluster: Value,
     pub(crate) groups: Vec<Value>,
+    /// Of the cluster and its node groups. The values may be passwords.
+    #[serde(default)]
+    pub(crate) label_names: BTreeSet<String>,
     /// From the management cluster.
     pub(crate) objects: Vec<Value>,
     pub(crate) resources: BTreeMap<Resource, Vec<Value>>,
@@ -85,12 +88,18 @@ pub struct Evidence {
 impl Evidence {
     /// Starts with a cluster as Magnum's API shows it.
     pub fn new(cluster: &Value, now_s: i64) -> Self {
-        Self { now_s, cluster: known_fields(cluster), ..Self::default() }
+        Self {
+            now_s,
+            cluster: known_fields(cluster),
+            label_names: label_names(cluster).collect(),
+            ..Self::default()
+        }
     }
 
     /// Adds one of Magnum's node groups.
     pub fn add_group(&mut self, group: &Value) {
         self.groups.push(known_fields(group));
+        self.label_names.extend(label_names(group));
     }
 
     /// Adds a resource of the cloud.
@@ -135,6 +144,10 @@ impl Evidence {
 
 fn pick(object: &Value, fields: &str) -> Value {
     fields.split_whitespace().filter_map(|field| Some((field, object.get(field)?.clone()))).collect()
+}
+
+fn label_names(row: &Value) -> impl Iterator<Item = String> {
+    row["labels"].as_object().into_iter().flat_map(Map::keys).cloned()
 }
 
 fn known_fields(resource: &Value) -> Value {

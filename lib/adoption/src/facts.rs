@@ -1,5 +1,7 @@
 //! The evidence in parsed form. The checks and the description read nothing else.
 
+use std::collections::BTreeSet;
+
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -19,6 +21,8 @@ use crate::{
 pub(crate) struct Facts {
     pub(crate) cluster: MagnumCluster,
     pub(crate) groups: Vec<MagnumGroup>,
+    /// Of the cluster and its node groups.
+    pub(crate) label_names: BTreeSet<String>,
     pub(crate) objects: Objects,
     /// The kinds of add-ons that can be paused.
     pub(crate) pausable_kinds: Vec<String>,
@@ -49,7 +53,11 @@ struct DefinitionSpec {
 
 impl Facts {
     pub(crate) fn of(evidence: &Evidence) -> Self {
-        let mut facts = Self { nodes: evidence.nodes.clone(), ..Self::default() };
+        let mut facts = Self {
+            nodes: evidence.nodes.clone(),
+            label_names: evidence.label_names.clone(),
+            ..Self::default()
+        };
         match MagnumCluster::parse(&evidence.cluster) {
             Ok(cluster) => facts.cluster = cluster,
             Err(invalid) => {

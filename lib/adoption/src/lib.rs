@@ -25,6 +25,7 @@ mod infrastructure;
 mod inheritance;
 mod keys;
 mod machines;
+mod observed;
 mod report;
 mod settings;
 
@@ -62,6 +63,7 @@ pub fn inspect(evidence: &Evidence) -> Report {
                 groups::check(&facts, cluster, driver, &mut report);
                 machines::check(&facts, &mut report);
                 infrastructure::check(&facts, cluster, &mut report);
+                observed::note_differences(&facts, driver, &mut report);
             }
         }
         Err(reason) if is_complete => report.refuse(Code::Driver, reason),

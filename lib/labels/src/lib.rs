@@ -7,6 +7,7 @@
 mod declared;
 mod kind;
 mod label;
+pub mod magnum;
 mod removed;
 
 use model::{

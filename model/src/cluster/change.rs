@@ -81,7 +81,7 @@ impl Target {
         let resolved =
             ResolvedIds { flavor, master_flavor, ..cluster.resolved.as_deref().cloned().unwrap_or_default() };
         cluster.resolved = (resolved != ResolvedIds::default()).then(|| Box::new(resolved));
-        for group in groups {
+        for group in &mut *groups {
             if let Some(new) = self.group.clone().filter(|new| new.id == group.id) {
                 let NodeGroup {
                     node_labels,
@@ -116,6 +116,9 @@ impl Target {
                     (self.spec.flavor_id.clone(), self.resolved.flavor.clone())
                 };
             }
+        }
+        if let Some(ignored) = cluster.adoption.as_mut().and_then(|adoption| adoption.ignored.as_mut()) {
+            ignored.forget_changed(&cluster.wanted, groups);
         }
     }
 }

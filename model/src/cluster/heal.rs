@@ -71,8 +71,7 @@ fn has_agent(cluster: &Cluster) -> bool {
 }
 
 fn label(cluster: &Cluster, name: &str) -> Option<String> {
-    let implied = || cluster.adoption.as_ref()?.implied_labels.get(name);
-    cluster.wanted.labels.get(name).or_else(implied).map(|value| value.trim().to_ascii_lowercase())
+    cluster.effective_label(name).map(|value| value.trim().to_ascii_lowercase())
 }
 
 /// Returns the log time at which `node` is due for replacement, given the cluster's groups and nodes. `None`

@@ -5,14 +5,19 @@
 //! changed that since.
 
 use certificates::CertificateAuthority;
+use labels::{Labels, magnum};
 use model::{
     Actor, Command, View,
-    cluster::{Cluster, ClusterSpec, Observed, Status, adoption::Adoption, resolved::ResolvedIds},
+    cluster::{
+        Cluster, ClusterSpec, Observed, Status,
+        adoption::{Adoption, Ignored},
+        resolved::ResolvedIds,
+    },
     cluster_secrets::{self, PROVISIONER, Purpose},
     command::ClusterAdopt,
     nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup},
     plan::Records,
-    template,
+    template::{self, TemplateSpec},
 };
 use secrets::Secret;
 use uuid::Uuid;
@@ -38,6 +43,8 @@ const DESCRIPTION_MAX: usize = 900 << 10;
 struct Request {
     cluster: Cluster,
     groups: Vec<NodeGroup>,
+    /// The labels that describe the running cluster, whatever its own say.
+    observed_labels: Labels,
     ca_certificate: String,
     ca_key: String,
     description: String,
@@ -145,6 +152,7 @@ fn read(fields: &mut Fields) -> Request {
     Request {
         cluster,
         groups,
+        observed_labels: fields.dictionary("observed_labels").or(Default::default()),
         ca_certificate: fields.required_within("ca_certificate", PEM_MAX),
         ca_key: fields.required_within("ca_key", PEM_MAX),
         description: fields.required_within("description", DESCRIPTION_MAX),
@@ -175,8 +183,43 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, E
     Reply::json(&AdoptionResponse::of(call, &*view, id)?)
 }
 
+/// Records which settings the old driver has ignored, and which were in effect without a label. Returns whether
+/// a label in effect would be dormant at label version 0.
+fn keep_behaviour(
+    cluster: &mut Cluster,
+    template: &TemplateSpec,
+    groups: &[NodeGroup],
+    observed: Labels,
+) -> bool {
+    let Some(adoption) = &mut cluster.adoption else { return false };
+    let source = &adoption.source;
+    let is_ignored = |name: &str, value: &str| {
+        magnum::has_ignored_label(source, name) || observed.get(name).is_some_and(|real| real != value)
+    };
+    let ignored =
+        Ignored::collect(&cluster.wanted, template, groups, is_ignored, magnum::ignored_fields(source));
+    for (name, value) in observed {
+        // A tenant can end a setting by removing its label only if it is not implied too.
+        let is_given = cluster.wanted.labels.get(&name) == Some(&value) && !ignored.has_label(&name, &value);
+        if !is_given && !value.is_empty() {
+            adoption.implied_labels.insert(name, value);
+        }
+    }
+    adoption.ignored = (!ignored.is_empty()).then_some(ignored);
+    let mut effective = cluster.wanted.clone();
+    adoption.substitute(&mut effective, &mut template.clone(), &mut []);
+    labels::adopts_newer(&Labels::new(), &effective.labels)
+}
+
 fn compose(call: &Call<'_>, view: &dyn View, request: Request) -> Result<ClusterAdopt, Error> {
-    let Request { mut cluster, groups, ca_certificate: certificate, ca_key: key, description } = request;
+    let Request {
+        mut cluster,
+        groups,
+        observed_labels,
+        ca_certificate: certificate,
+        ca_key: key,
+        description,
+    } = request;
     let missing = || {
         Error::invalid(format!(
             "the template {} does not exist; run `jeroboam import magnum` first",
@@ -203,6 +246,9 @@ fn compose(call: &Call<'_>, view: &dyn View, request: Request) -> Result<Cluster
             master_flavor: masters.resolved_flavor,
             ..ResolvedIds::default()
         }));
+    }
+    if keep_behaviour(&mut cluster, &template, &groups, observed_labels) {
+        cluster.wanted.label_version = driver::spec_version(call, view, DRIVER)?;
     }
     let adopted = driver
         .adopt(Records { cluster: &cluster, template: &template, groups: &groups }, &description)

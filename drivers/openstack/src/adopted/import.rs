@@ -227,7 +227,7 @@ fn config(desired: &DesiredCluster, servers: &Servers) -> Result<Config, Error> 
         range_change: None,
         balancer,
         public_key: servers.public_key.clone(),
-        volume_zones: Vec::new(),
+        volume_zones: servers.volume_zones.clone(),
         region: String::new(),
         proxies: Proxies::of(&desired.template),
         options,

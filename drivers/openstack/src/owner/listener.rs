@@ -1,6 +1,6 @@
 //! Gives the load balancer's listener the API's allowed ranges.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, net::Ipv4Addr};
 
 use drivers_core::{Error, limit};
 use infrastructure::{Listener, Role};
@@ -35,10 +35,7 @@ fn classify(error: openstack_client::Error) -> Error {
 async fn set_ranges(owned: &OwnedCluster<'_>, config: &Config) -> Result<bool, openstack_client::Error> {
     let session = &owned.session;
     let is_open = config.api_sources.is_empty() && config.range_change.is_none();
-    // OVN and keepalived keep the client's address, so the masters' security group decides.
-    let filters =
-        config.balancer.as_ref().is_some_and(|balancer| !balancer.is_ovn() && !balancer.is_virtual_ip);
-    if is_open || !filters {
+    if is_open || !config.has_filtering_listener() {
         return Ok(true);
     }
     let id = |role| owned.state.ledger.live(&role).and_then(|entry| entry.id.as_deref());
@@ -51,11 +48,17 @@ async fn set_ranges(owned: &OwnedCluster<'_>, config: &Config) -> Result<bool, o
     if let Some(change) = &config.range_change {
         // The nodes reach the API through the load balancer too.
         let subnet = Collection::SUBNETS.show(session, subnet, "").await?.unwrap_or_default();
-        let Some(nodes) = subnet["cidr"].as_str() else { return Ok(false) };
-        wanted.retain(|range| !change.former.contains(range) && range != nodes);
+        let Some(subnet) = subnet["cidr"].as_str() else { return Ok(false) };
+        let of_router = router_ranges(owned, config).await?;
+        let nodes = BTreeSet::from_iter(of_router.iter().flatten().cloned().chain([subnet.to_owned()]));
+        wanted.retain(|range| !change.former.contains(range) && !nodes.contains(range));
         wanted.extend(config.api_sources.iter().map(|range| normalized(range)));
         if !wanted.is_empty() {
-            wanted.insert(nodes.to_owned());
+            wanted.extend(nodes);
+            let admits_fewer = present.is_empty() || !wanted.is_superset(&present);
+            if admits_fewer && of_router.is_none() {
+                return Err(unknown_router());
+            }
         }
     }
     if !wanted.is_empty() {
@@ -68,6 +71,44 @@ async fn set_ranges(owned: &OwnedCluster<'_>, config: &Config) -> Result<bool, o
     let body = json!({"listener": {"allowed_cidrs": wanted}});
     Collection::LISTENERS.put(session, &listener.id, "", &body).await?;
     Ok(false)
+}
+
+/// The nodes of an adopted cluster call the API's floating IP, so their source is the router's external
+/// address. Returns that, nothing for other clusters, or `None` if it is unknown.
+async fn router_ranges(
+    owned: &OwnedCluster<'_>,
+    config: &Config,
+) -> Result<Option<Vec<String>>, openstack_client::Error> {
+    let has_floating_ip = config.balancer.as_ref().is_some_and(|balancer| balancer.floating_ip);
+    if config.inherited.is_none() || !has_floating_ip {
+        return Ok(Some(Vec::new()));
+    }
+    let session = &owned.session;
+    let id = |role| owned.state.ledger.live(&role).and_then(|entry| entry.id.clone());
+    let mut router = id(Role::Router);
+    // The router of a user's network is not in the ledger.
+    if router.is_none()
+        && let Some(address) = id(Role::BalancerAddress)
+    {
+        let address = Collection::FLOATING_IPS.show(session, &address, "").await?.unwrap_or_default();
+        router = address["router_id"].as_str().map(str::to_owned);
+    }
+    let Some(router) = router else { return Ok(None) };
+    let router = Collection::ROUTERS.show(session, &router, "").await?.unwrap_or_default();
+    let external = router["external_gateway_info"]["external_fixed_ips"].as_array().into_iter().flatten();
+    let addresses = external.filter_map(|entry| entry["ip_address"].as_str()?.parse::<Ipv4Addr>().ok());
+    let ranges = Vec::from_iter(addresses.map(|address| format!("{address}/32")));
+    Ok((!ranges.is_empty()).then_some(ranges))
+}
+
+fn unknown_router() -> openstack_client::Error {
+    let message = "the nodes would lose the API, because they reach it from their router's external address, \
+                   which the project cannot read";
+    openstack_client::Error::Refused {
+        service: "Neutron".to_owned(),
+        status: 403,
+        message: message.to_owned(),
+    }
 }
 
 /// Returns whether the operation has to wait for the listener, and records why.

@@ -52,6 +52,14 @@ pub(crate) fn outdated(
 ) -> Result<Vec<Reference>, Error> {
     permitted::check(before, after)?;
     check_encryption(before, after, state)?;
+    if state
+        .config
+        .as_ref()
+        .is_some_and(|config| config.inherited.is_some() && !config.has_filtering_listener())
+    {
+        let reason = "in an adopted cluster without an amphora; edit its masters' security group instead";
+        permitted::keep_api_ranges(before, after, reason)?;
+    }
     kubelet_tls::check_change(state, before, after)?;
     let request = Request { before, after, state, kubelets: kubelet_tls::level(after)? };
     let upgrade = request.check_upgrade()?;

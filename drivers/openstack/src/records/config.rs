@@ -67,6 +67,11 @@ impl Config {
         self.first_addons.as_ref().map(|plan| plan.manifest_for(kubernetes_version)).unwrap_or_default()
     }
 
+    /// OVN and keepalived keep the client's address, so with them the masters' security group decides.
+    pub(crate) fn has_filtering_listener(&self) -> bool {
+        self.balancer.as_ref().is_some_and(|balancer| !balancer.is_ovn() && !balancer.is_virtual_ip)
+    }
+
     pub(crate) fn uses_keepalived(&self) -> bool {
         self.balancer.as_ref().is_some_and(|balancer| balancer.is_virtual_ip)
     }

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, clippy::panic, reason = "tests")]
 
 mod access;
+mod adopted_servers;
 mod adopted_stack;
 mod changes;
 mod clouds;

@@ -41,7 +41,7 @@ pub(super) struct Log {
     pub loses: Option<u64>,
     /// Owners in earlier epochs have been replaced.
     pub epoch: u64,
-    secret: Option<Secret>,
+    pub secret: Option<Secret>,
 }
 
 #[derive(Default)]

@@ -234,6 +234,27 @@ pub struct MachineSpec {
     pub provider_id: Text,
     #[serde(default)]
     pub version: Text,
+    /// The zone that Nova is asked for.
+    #[serde(default)]
+    pub failure_domain: Text,
+}
+
+#[derive(Deserialize)]
+pub struct MachineHealthCheck {
+    spec: HealthCheckSpec,
+}
+
+#[derive(Deserialize)]
+struct HealthCheckSpec {
+    selector: Selector,
+}
+
+impl MachineHealthCheck {
+    pub(crate) fn covers(&self, group: &MachineGroup) -> bool {
+        let wanted = &self.spec.selector.match_labels;
+        // A selector of expressions alone comes from neither driver, and is not evaluated.
+        !wanted.is_empty() && wanted.iter().all(|(name, value)| group.machine_labels.get(name) == Some(value))
+    }
 }
 
 #[derive(Deserialize)]
@@ -341,16 +362,53 @@ pub struct ServerSpec {
     pub flavor: Text,
     pub image: Id,
     pub server_group: Id,
-    pub root_volume: RootVolume,
+    pub root_volume: Volume,
+    pub additional_block_devices: Vec<BlockDevice>,
+}
+
+impl ServerSpec {
+    pub(crate) fn device(&self, name: &str) -> Option<&BlockDevice> {
+        self.additional_block_devices.iter().find(|device| device.name.is(name))
+    }
+
+    pub(crate) fn volume_zones(&self) -> impl Iterator<Item = &VolumeZone> {
+        let additional = self.additional_block_devices.iter().map(|device| &device.storage.volume);
+        additional.chain([&self.root_volume]).map(|volume| &volume.availability_zone)
+    }
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
-pub struct RootVolume {
+#[serde(default, rename_all = "camelCase")]
+pub struct Volume {
+    /// Only a root volume has it here.
     #[serde(rename = "sizeGiB")]
     pub size_gib: Option<u64>,
     #[serde(rename = "type")]
     pub kind: Text,
+    pub availability_zone: VolumeZone,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct VolumeZone {
+    /// `Machine` for the zone of the server, or else `Name`.
+    pub from: Text,
+    pub name: Text,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct BlockDevice {
+    pub name: Text,
+    #[serde(rename = "sizeGiB")]
+    pub size_gib: Option<u64>,
+    pub storage: Storage,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct Storage {
+    pub volume: Volume,
 }
 
 #[derive(Deserialize)]
@@ -384,6 +442,7 @@ pub struct InfrastructureSpec {
     pub external_network: Id,
     pub managed_subnets: Vec<ManagedSubnet>,
     pub api_server_load_balancer: BalancerSpec,
+    pub control_plane_availability_zones: Vec<Text>,
     #[serde(rename = "apiServerFloatingIP")]
     pub api_server_floating_ip: Text,
     #[serde(rename = "disableAPIServerFloatingIP")]
@@ -402,6 +461,8 @@ pub struct ManagedSubnet {
 #[serde(default)]
 pub struct BalancerSpec {
     pub enabled: bool,
+    #[serde(rename = "allowedCIDRs")]
+    pub allowed_cidrs: Vec<Text>,
 }
 
 #[derive(Default, Deserialize)]

@@ -8,7 +8,8 @@ use super::{
     Invalid,
     cluster_api::{
         CONTROL_PLANE, Cluster, ControlPlaneSpec, DEPLOYMENT, GroupObject, KubeadmSpec, Machine,
-        MachineDeploymentSpec, MachineGroup, OpenStackCluster, Reference, Role, ServerSpec, Template,
+        MachineDeploymentSpec, MachineGroup, MachineHealthCheck, OpenStackCluster, Reference, Role,
+        ServerSpec, Template,
     },
     kubernetes::{Object, Secret, parse},
 };
@@ -22,6 +23,7 @@ pub struct Objects {
     pub control_planes: Vec<MachineGroup>,
     pub deployments: Vec<MachineGroup>,
     pub machines: Vec<Machine>,
+    pub health_checks: Vec<MachineHealthCheck>,
     pub server_templates: Vec<Template<ServerSpec>>,
     pub kubeadm_templates: Vec<Template<KubeadmSpec>>,
     pub secrets: Vec<Secret>,
@@ -55,6 +57,7 @@ impl Objects {
                 self.deployments.push(group.into());
             }
             "Machine" => self.machines.push(parse(kind, &whole)?),
+            "MachineHealthCheck" => self.health_checks.push(parse(kind, &whole)?),
             "OpenStackMachineTemplate" => self.server_templates.push(parse(kind, &whole)?),
             "KubeadmConfigTemplate" => self.kubeadm_templates.push(parse(kind, &whole)?),
             "Secret" => self.secrets.push(parse(kind, &whole)?),

@@ -8,9 +8,8 @@ use super::recorded;
 const AUTHENTICATION: &str = "authentication-token-webhook-config-file";
 const AUTHORIZATION: &str = "authorization-webhook-config-file";
 
-/// Adds what the recording lacks, and returns the description of the cluster.
-fn describe(api_server: Value, command: &[&str]) -> Value {
-    let mut evidence = recorded("topology");
+/// Adds what the recording lacks, and returns the request that holds the cluster.
+pub(super) fn request(mut evidence: Value, api_server: Value, command: &[&str]) -> Value {
     evidence["cluster"]["stack_id"] = evidence["cluster"]["cluster_id"].clone();
     evidence["resources"]["balancer"][0]["vip_address"] = json!("10.0.0.2");
     for port in evidence["resources"]["port"].as_array_mut().unwrap() {
@@ -37,7 +36,11 @@ fn describe(api_server: Value, command: &[&str]) -> Value {
         ..Originals::default()
     };
     let evidence = serde_json::from_value(evidence).unwrap();
-    let request = adoption::import_request(&evidence, Driver::ClusterApi, &originals).unwrap();
+    adoption::import_request(&evidence, Driver::ClusterApi, &originals).unwrap()
+}
+
+fn describe(api_server: Value, command: &[&str]) -> Value {
+    let request = request(recorded("topology"), api_server, command);
     serde_json::from_str(request["description"].as_str().unwrap()).unwrap()
 }
 

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod inheritance;
+mod observed;
 
 use std::collections::BTreeSet;
 

@@ -13,14 +13,17 @@
 
 pub(crate) mod apply;
 pub(crate) mod guard;
+mod ignored;
 
 use std::collections::BTreeMap;
 
 use prost::Message;
 
+pub use self::ignored::{Ignored, Setting};
 use crate::{
     cluster::{Cluster, ClusterSpec},
     nodegroup::NodeGroup,
+    template::TemplateSpec,
 };
 
 /// The [`Adoption::source`] of a cluster that is a stack.
@@ -38,7 +41,7 @@ pub struct Adoption {
     /// Magnum's `stack_id`.
     #[prost(string, tag = "3")]
     pub backend_name: String,
-    /// The old driver's defaults. They are not added to the labels that users see, because Terraform would
+    /// The labels that were in effect without being given. They are not added to the labels that users see, because Terraform would
     /// replace the cluster for that.
     #[prost(btree_map = "string, string", tag = "4")]
     pub implied_labels: BTreeMap<String, String>,
@@ -48,6 +51,9 @@ pub struct Adoption {
     /// The ID of the creator's application credential, which its cloud controller uses.
     #[prost(string, optional, tag = "6")]
     pub credential: Option<String>,
+    /// The settings that stay without effect, if there are any.
+    #[prost(message, optional, tag = "7")]
+    pub ignored: Option<Ignored>,
 }
 
 /// The stage of an adoption.
@@ -143,9 +149,12 @@ impl Adoption {
         self.source == HEAT
     }
 
-    /// Gives a spec and its groups the meaning that they had for the old driver. Neither driver gave nodes
+    /// Gives a spec, its template and its groups the meaning that they had for the old driver. Neither driver gave nodes
     /// floating IPs.
-    pub fn substitute(&self, spec: &mut ClusterSpec, groups: &mut [NodeGroup]) {
+    pub fn substitute(&self, spec: &mut ClusterSpec, template: &mut TemplateSpec, groups: &mut [NodeGroup]) {
+        if let Some(ignored) = &self.ignored {
+            ignored.remove_from(spec, template, groups);
+        }
         spec.floating_ip_enabled = false;
         spec.master_lb_enabled = self.has_balancer;
         for labels in groups.iter_mut().map(|group| &mut group.labels).chain([&mut spec.labels]) {
@@ -157,6 +166,15 @@ impl Adoption {
 }
 
 impl Cluster {
+    /// Returns the value of a label that is in effect, which after an adoption may not be the one it shows.
+    pub fn effective_label(&self, name: &str) -> Option<&String> {
+        let given = self.wanted.labels.get(name);
+        let Some(adoption) = &self.adoption else { return given };
+        let is_ignored =
+            |value: &String| adoption.ignored.as_ref().is_some_and(|all| all.has_label(name, value));
+        given.filter(|value| !is_ignored(value)).or_else(|| adoption.implied_labels.get(name))
+    }
+
     /// Whether it accepts such a request, as far as an adoption is concerned.
     pub fn permits(&self, need: Need) -> bool {
         self.adoption.as_ref().is_none_or(|adoption| adoption.stage().permits(need))

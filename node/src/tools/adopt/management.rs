@@ -52,9 +52,10 @@ impl Kind {
 }
 
 /// The kinds whose objects have the cluster's name in a label.
-const LABELLED: [Kind; 4] = [
+const LABELLED: [Kind; 5] = [
     Kind::new(CORE, "machinedeployments"),
     Kind::new(CORE, "machines"),
+    Kind::new(CORE, "machinehealthchecks"),
     Kind::new(BOOTSTRAP, "kubeadmconfigs"),
     Kind::new(INFRASTRUCTURE, "openstackmachines"),
 ];

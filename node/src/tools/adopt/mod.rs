@@ -5,6 +5,7 @@
 //! `magnum_host`, on the old `controllers`, and on the cluster itself (`workload`).
 
 pub(crate) mod backend;
+pub(crate) mod backup;
 mod cloud;
 mod controllers;
 pub(crate) mod inspection;

@@ -13,6 +13,7 @@ use uuid::Uuid;
 use super::{
     CONCURRENT_CLUSTERS,
     backend::Backend,
+    backup::Backup,
     magnum_host::{Listed, MagnumHost},
     members::Members,
 };
@@ -35,6 +36,8 @@ pub(crate) struct Procedure {
     pub(crate) magnum: MagnumHost,
     pub(crate) members: Members,
     pub(crate) backend: Backend,
+    /// Set for a commit, unless the operator has a backup already.
+    pub(crate) backup: Option<Backup>,
     /// Whether the actions are only listed.
     pub(crate) is_plan: bool,
     /// The time for which the old controllers must stay quiet after their pause.

@@ -18,6 +18,7 @@ use crate::{
     base::{config, private_file},
     tools::adopt::{
         backend::Backend,
+        backup::Backup,
         inspection::Sources,
         magnum_host::MagnumHost,
         management::Management,
@@ -55,8 +56,8 @@ pub(super) enum Adopt {
     GoBack(Handover),
     /// Take managed clusters from their old controllers for good, and allow all operations
     ///
-    /// Deletes their objects in the management cluster, and Magnum's rows and keys. Exits with 6 if a cluster
-    /// has failed.
+    /// Saves a backup of the members first. Then deletes the clusters' objects in the management cluster, and
+    /// Magnum's rows and keys. Exits with 6 if a cluster has failed.
     Commit(Commit),
 }
 
@@ -67,6 +68,12 @@ pub(super) struct Commit {
     /// Confirm that there is no way back
     #[arg(long, required_unless_present = "plan")]
     yes: bool,
+    /// The directory for the backup of the members
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    backup_dir: PathBuf,
+    /// Save no backup, because one from after the last hold or manage exists
+    #[arg(long, conflicts_with = "backup_dir")]
+    no_backup: bool,
 }
 
 #[derive(Debug, Args)]
@@ -127,10 +134,13 @@ impl Adopt {
         }
         match self {
             Self::Inspect(inspect) => inspect.run(common, output),
-            Self::Hold(handover) => handover.run(Step::Hold, common, output),
-            Self::Manage(handover) => handover.run(Step::Manage, common, output),
-            Self::GoBack(handover) => handover.run(Step::GoBack, common, output),
-            Self::Commit(commit) => commit.handover.run(Step::Commit, common, output),
+            Self::Hold(handover) => handover.run(Step::Hold, None, common, output),
+            Self::Manage(handover) => handover.run(Step::Manage, None, common, output),
+            Self::GoBack(handover) => handover.run(Step::GoBack, None, common, output),
+            Self::Commit(commit) => {
+                let backup = (!commit.no_backup).then(|| Backup::in_directory(&commit.backup_dir));
+                commit.handover.run(Step::Commit, backup, common, output)
+            }
         }
     }
 }
@@ -176,7 +186,7 @@ impl Inspect {
 }
 
 impl Handover {
-    fn run(&self, step: Step, common: &Common, output: Output) -> Result<u8, Error> {
+    fn run(&self, step: Step, backup: Option<Backup>, common: &Common, output: Output) -> Result<u8, Error> {
         let usage = |message: &str| config::Error(message.to_owned());
         let command = shlex::split(&self.magnum_python).filter(|words| !words.is_empty());
         let command = command.ok_or_else(|| usage("--magnum-python is empty, or has an unclosed quote"))?;
@@ -190,6 +200,7 @@ impl Handover {
             magnum: MagnumHost { command, config_files: self.magnum_config.clone() },
             members: Members(administrator.service("Jeroboam", self.to.as_deref())?),
             backend: backend(&administrator, self.kubeconfig.as_deref(), lifetime)?,
+            backup,
             is_plan: self.plan,
             settle: self.settle,
             timeout: self.timeout,

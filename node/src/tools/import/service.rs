@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::{HeaderName, HeaderValue, Method, StatusCode};
-use openstack_client::{Error, Session, Target};
+use openstack_client::{BodyStream, Error, HttpResponse, Session, Target};
 use raft::platform::{OsRandom, RandomSource as _};
 use serde_json::{Map, Value};
 
@@ -58,6 +58,23 @@ impl Service {
 
     pub(crate) async fn get(&self, path: &str) -> Result<Object, Error> {
         self.send(Method::GET, path, None, &[VERSION]).await
+    }
+
+    /// Returns the body of a `GET` as a stream. The caller limits the time.
+    pub(crate) async fn open(&self, path: &str) -> Result<BodyStream, Error> {
+        let request = (self.target, Method::GET, path);
+        match self.session.exchange(request, None, &[VERSION], true).await? {
+            (response, Some(body)) if response.status.is_success() => Ok(body),
+            (response, _) => Err(self.refusal(&response)),
+        }
+    }
+
+    fn refusal(&self, response: &HttpResponse) -> Error {
+        Error::Refused {
+            service: self.target.name.to_owned(),
+            status: response.status.as_u16(),
+            message: response.message(),
+        }
     }
 
     /// The route must be idempotent, because the request may be repeated.
@@ -128,11 +145,7 @@ impl Service {
                     return serde_json::from_slice(&response.body)
                         .map_err(|error| self.invalid(error.to_string()));
                 }
-                Ok(response) => Error::Refused {
-                    service: self.target.name.to_owned(),
-                    status: response.status.as_u16(),
-                    message: response.message(),
-                },
+                Ok(response) => self.refusal(&response),
                 Err(error) => error,
             };
             // Repeating a wrong password could lock the account.

@@ -70,6 +70,8 @@ pub(super) struct State {
     /// Each change meets each of these once. One that a command requests twice counts as two.
     pub interruptions: &'static [Interruption],
     pub interrupted: BTreeSet<(String, usize, Interruption)>,
+    /// Whether a backup loses its end on the way.
+    pub cuts_backups: bool,
     command: Option<Pid>,
 }
 
@@ -205,6 +207,12 @@ impl Front {
             return Ok(listener::response(self.lock().call_magnum(&body)));
         } else if !path.starts_with("/v1/") {
             return Ok(self.lock().call_kubernetes(true, &head, &body));
+        } else if path == "/v1/jeroboam/backup" {
+            let request =
+                self.http.get(format!("http://{}{path}", self.member)).header("x-auth-token", "secret");
+            let backup = request.send().await.unwrap().bytes().await.unwrap();
+            let length = backup.len() - usize::from(self.lock().cuts_backups);
+            return Ok(listener::whole("application/octet-stream", backup.slice(..length)));
         } else if head.method == Method::GET || is_dry_run {
             return Ok(listener::response(
                 self.call_member(head.method.clone(), path, body, is_dry_run).await,
@@ -278,6 +286,7 @@ impl Handover {
             violations,
             interruptions: &[],
             interrupted,
+            cuts_backups: false,
             command: None,
         }));
         let front = Front {
@@ -341,6 +350,11 @@ impl Handover {
             fits(&answer)
         }));
         assert!(result.is_ok(), "{result:?}: {last}");
+    }
+
+    pub(super) fn backups(&self) -> Vec<std::path::PathBuf> {
+        let paths = fs::read_dir(self.directory.path()).unwrap().map(|entry| entry.unwrap().path());
+        paths.filter(|path| path.extension().is_some_and(|extension| extension == "backup")).collect()
     }
 
     pub(super) fn plan_deletion(&self, cluster: &str) -> Output {

@@ -183,7 +183,16 @@ fn commit_needs_paused_controllers_and_resumes_after_each_change() {
     refuses("commit --yes", &format!("the Cluster {NAME} is not paused"));
     said(&site.run("manage chart"));
 
+    refuses("commit --yes --backup-dir missing", "give --no-backup");
+    site.state().cuts_backups = true;
+    refuses("commit --yes", "failed to save a backup");
+    site.state().cuts_backups = false;
+    assert!(site.backups().is_empty());
+    assert!(!said(&site.run("commit --plan --no-backup chart")).contains("backup"));
+
     let changes = site.complete("commit --yes", &[Kill]);
+    let backup = std::fs::read(&site.backups()[0]).unwrap();
+    storage::backup::Reader::open(backup.as_slice()).unwrap().verify().unwrap();
     assert_includes(
         &changes,
         &[

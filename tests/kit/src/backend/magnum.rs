@@ -110,6 +110,8 @@ impl MagnumCluster {
     pub const RELEASE: &str = "shop-bacxp6tp5vhu";
     /// The port of its API.
     pub const PORT: u16 = 6443;
+    /// The address from which its nodes reach its floating IP.
+    pub const ROUTER_ADDRESS: &str = "192.0.2.254";
 
     /// Creates it without nodes, but with a Service's load balancer. The cloud needs the network `public`,
     /// the image and the flavor.
@@ -164,7 +166,9 @@ impl MagnumCluster {
             "subnets",
             json!({"name": name, "network_id": network["id"], "cidr": SUBNET}),
         );
-        let router = json!({"name": name, "external_gateway_info": {"network_id": self.external_network}});
+        let external = json!([{"ip_address": Self::ROUTER_ADDRESS}]);
+        let gateway = json!({"network_id": self.external_network, "external_fixed_ips": external});
+        let router = json!({"name": name, "external_gateway_info": gateway});
         let router = self.add(cloud, "router", "routers", router);
         let addresses = json!([{"subnet_id": subnet["id"]}]);
         let interface = json!({

@@ -12,6 +12,7 @@ impl Run<'_> {
             Some(Stage::Managed | Stage::Committing | Stage::Committed) => {
                 self.remove_controllers(position).await?
             }
+            Some(Stage::Deletable) if position.rows.is_some() => self.save_backup().await?,
             Some(Stage::Deletable) => {}
             None if position.is_withdrawn() && self.is_deleted(position).await? => {}
             _ => return Ok(Some("it is not managed; run `jeroboam adopt manage` first")),
@@ -25,6 +26,15 @@ impl Run<'_> {
             self.act("discard Magnum's rows and keys", discard).await?;
         }
         Ok(None)
+    }
+
+    async fn save_backup(&self) -> Result<()> {
+        let Some(backup) = &self.procedure.backup else { return Ok(()) };
+        self.act("save a backup of the members", backup.save(&self.procedure.members)).await?;
+        if !self.procedure.is_plan {
+            self.note(format!("keep {}; a backup from before its hold lacks it", backup.path().display()));
+        }
+        Ok(())
     }
 
     /// Whether a cluster that the members lack has been deleted by its tenant since.
@@ -52,6 +62,7 @@ impl Run<'_> {
                 }
                 None => {}
             }
+            self.save_backup().await?;
             self.advance("give up the way back", Stage::Committing).await?;
         }
         if let Some(controllers) = &controllers {

@@ -64,6 +64,7 @@ const RESOURCES: &[Resource] = &[
     Resource { api_version: CLUSTER_API, kind: "Cluster", plural: "clusters" },
     Resource { api_version: CLUSTER_API, kind: "Machine", plural: "machines" },
     Resource { api_version: CLUSTER_API, kind: "MachineDeployment", plural: "machinedeployments" },
+    Resource { api_version: CLUSTER_API, kind: "MachineHealthCheck", plural: "machinehealthchecks" },
     Resource {
         api_version: "controlplane.cluster.x-k8s.io/v1beta1",
         kind: "KubeadmControlPlane",
