@@ -60,7 +60,9 @@ export class Group {
    */
   async request(request) {
     this.#kit.stdin.write(`${JSON.stringify(request)}\n`);
-    const response = JSON.parse((await this.#responses.next()).value);
+    const line = await this.#responses.next();
+    assert.ok(!line.done, 'the test kit has exited');
+    const response = JSON.parse(line.value);
     assert.ifError(response.error);
     return response;
   }
