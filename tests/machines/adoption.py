@@ -20,7 +20,7 @@ from keystoneauth1.exceptions import Conflict, NotFound
 
 import magnum
 import workloads
-from cloud import MEMBERS, Cluster, Json, Tenant, configure_members, eventually, log, run, run_step
+from cloud import MEMBERS, WORK, Cluster, Json, Tenant, configure_members, eventually, log, run, run_step
 from magnum import MANAGEMENT, management
 
 CSI_CLUSTER = "cinder.csi.openstack.org/cluster"
@@ -223,8 +223,8 @@ def commit(subject: Subject) -> None:
     before, resources = subject.identities(), subject.tenant.resources()
     with subject.probed():
         subject.adopt("manage")
-        subject.adopt("commit", "--yes")
-        assert not subject.adopt("commit", "--yes")
+        subject.adopt("commit", "--yes", "--backup-dir", str(WORK))
+        assert not subject.adopt("commit", "--yes", "--backup-dir", str(WORK))
         time.sleep(20)
     assert not (lost := before - subject.identities()), lost
     assert not (changed := resources ^ subject.tenant.resources()), changed

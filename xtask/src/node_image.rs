@@ -25,8 +25,21 @@ pub(crate) fn libraries(root: &str, programs: &[impl AsRef<std::ffi::OsStr>]) ->
     Ok(listing
         .split_whitespace()
         .filter(|word| word.starts_with('/') && !word.ends_with(':'))
-        .map(str::to_owned)
+        .map(|path| if root == "/" { prefer_debians(path) } else { path.to_owned() })
         .collect())
+}
+
+/// The directory of Debian's own libraries.
+pub(crate) fn library_directory() -> String {
+    format!("/lib/{}-linux-gnu", std::env::consts::ARCH)
+}
+
+/// A newer compiler may put its runtime before Debian's in `ld.so.conf`, which no image has. A library in the
+/// cache is found through its program's own search path.
+fn prefer_debians(path: &str) -> String {
+    let of_debian = format!("{}/{}", library_directory(), files::base_name(path));
+    let is_found_anyway = ["/lib", "/usr/lib", &files::cache("")].iter().any(|start| path.starts_with(start));
+    if !is_found_anyway && files::exists(&of_debian) { of_debian } else { path.to_owned() }
 }
 
 /// The plugins of iptables in a root directory.

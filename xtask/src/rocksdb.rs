@@ -83,6 +83,9 @@ fn compiled(cargo: Command, level: &str) -> Result<Command> {
     let lock = std::fs::File::create(cache("rocksdb.lock"))?;
     lock.lock()?;
     install::once(&directory, &recipe, || compile(&directory, &flags))?;
+    // The linker finds this before the shared library, which may be newer than that of Debian's hosts.
+    let runtime = cmd!("g++ -print-file-name=libstdc++.a").read()?;
+    files::link(&runtime, &format!("{directory}/libstdc++.a"))?;
     Ok(cargo.env("ROCKSDB_LIB_DIR", &directory).env("ROCKSDB_STATIC", "1"))
 }
 

@@ -56,7 +56,11 @@ pub(super) fn build(Build { binary, version, commit, time }: &Build, output: &st
     files::write(&format!("{work}/debian/control"), "")?;
     // A development build may use conda-forge's RocksDB, and its package then works only where that is.
     let lenient = cmd!("ldd {binary}").read()?.contains(&files::cache("")).then_some("--ignore-missing-info");
-    let libraries = cmd!("dpkg-shlibdeps {lenient...} -O {root}/usr/bin/jeroboam").directory(&work).read()?;
+    // A newer compiler's runtime may come first on this machine, and belongs to no package.
+    let of_debian = crate::node_image::library_directory();
+    let libraries = cmd!("dpkg-shlibdeps {lenient...} -l{of_debian} -O {root}/usr/bin/jeroboam")
+        .directory(&work)
+        .read()?;
     // The time orders the builds between two releases; a commit hash would not.
     let version = format!("{version}+git{}", cmd!("date -u -d @{time} +%Y%m%d%H%M%S").read()?);
     let architecture = crate::install::architecture()?;

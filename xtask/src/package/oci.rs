@@ -13,7 +13,7 @@ use crate::{
 const USER: &str = "9511";
 const VOLUMES: [&str; 2] = ["/var/lib/jeroboam", "/var/lib/jeroboam-membership"];
 
-/// The image of the binary and this machine's C and C++ runtime. Returns the archive's path.
+/// The image of the binary and this machine's C runtime. Returns the archive's path.
 pub(crate) fn build(Build { binary, version, commit, time }: &Build, output: &str) -> Result<String> {
     let (_directory, work) = files::temporary()?;
     let root = format!("{work}/root");
@@ -27,7 +27,7 @@ pub(crate) fn build(Build { binary, version, commit, time }: &Build, output: &st
         files::copy(file, &format!("{root}{file}"))?;
     }
     // Licences, and the package records that vulnerability scanners read.
-    for package in ["libc6", "libgcc-s1", "libstdc++6", "ca-certificates"] {
+    for package in ["libc6", "libgcc-s1", "ca-certificates"] {
         install(
             &format!("/usr/share/doc/{package}/copyright"),
             &format!("{root}/usr/share/doc/{package}/copyright"),
