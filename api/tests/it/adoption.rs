@@ -343,6 +343,9 @@ async fn a_setting_that_the_old_driver_has_ignored_has_no_effect_until_its_tenan
         expected["node_drain_timeout"] = seconds.into();
         assert_eq!(in_effect(&site).await.0, expected);
     }
+    site.change("PATCH ", &json!([{"op": "remove", "path": "/labels/auto_healing_enabled"}])).await.is(202);
+    site.await_update().await;
+    assert_eq!(in_effect(&site).await.0.get("auto_healing_enabled"), None, "the observed value ends too");
 }
 
 #[tokio::test]

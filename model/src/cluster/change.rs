@@ -117,8 +117,8 @@ impl Target {
                 };
             }
         }
-        if let Some(ignored) = cluster.adoption.as_mut().and_then(|adoption| adoption.ignored.as_mut()) {
-            ignored.forget_changed(&cluster.wanted, groups);
+        if let Some(adoption) = &mut cluster.adoption {
+            adoption.follow_labels(&cluster.wanted, groups);
         }
     }
 }

@@ -116,8 +116,10 @@ impl Ignored {
         }
     }
 
-    /// Forgets the labels that the tenant has changed or removed, so that they take effect if they return.
-    pub(crate) fn forget_changed(&mut self, spec: &ClusterSpec, groups: &[NodeGroup]) {
-        self.labels.retain(|label| all_labels(spec, groups).any(|pair| pair == (&label.name, &label.value)));
+    /// Forgets the labels that the tenant has changed or removed, and returns them.
+    pub(super) fn forget_changed(&mut self, spec: &ClusterSpec, groups: &[NodeGroup]) -> Vec<Setting> {
+        let is_gone =
+            |label: &mut Setting| all_labels(spec, groups).all(|pair| pair != (&label.name, &label.value));
+        self.labels.extract_if(.., is_gone).collect()
     }
 }

@@ -41,8 +41,8 @@ pub struct Adoption {
     /// Magnum's `stack_id`.
     #[prost(string, tag = "3")]
     pub backend_name: String,
-    /// The labels that were in effect without being given. They are not added to the labels that users see, because Terraform would
-    /// replace the cluster for that.
+    /// The labels that were in effect without being given. They are not added to the labels that users see,
+    /// because Terraform would replace the cluster for that.
     #[prost(btree_map = "string, string", tag = "4")]
     pub implied_labels: BTreeMap<String, String>,
     /// Whether its API has a load balancer, whatever its spec says.
@@ -149,8 +149,19 @@ impl Adoption {
         self.source == HEAT
     }
 
-    /// Gives a spec, its template and its groups the meaning that they had for the old driver. Neither driver gave nodes
-    /// floating IPs.
+    /// Lets an ignored label count once its tenant has changed or removed it. The value that was in effect in
+    /// its place ends too, or else removing the label would change nothing.
+    pub(crate) fn follow_labels(&mut self, spec: &ClusterSpec, groups: &[NodeGroup]) {
+        let Some(ignored) = &mut self.ignored else { return };
+        for label in ignored.forget_changed(spec, groups) {
+            if !spec.labels.get(&label.name).is_some_and(|value| ignored.has_label(&label.name, value)) {
+                self.implied_labels.remove(&label.name);
+            }
+        }
+    }
+
+    /// Gives a spec, its template and its groups the meaning that they had for the old driver. Neither driver
+    /// gave nodes floating IPs.
     pub fn substitute(&self, spec: &mut ClusterSpec, template: &mut TemplateSpec, groups: &mut [NodeGroup]) {
         if let Some(ignored) = &self.ignored {
             ignored.remove_from(spec, template, groups);
