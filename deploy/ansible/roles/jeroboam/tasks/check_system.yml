@@ -11,6 +11,8 @@
   check_mode: false
   changed_when: false
   ignore_unreachable: true
+  # Otherwise a host that does not respond would end the play in silence, although that is ignored.
+  any_errors_fatal: false
   register: jeroboam_systems
 
 - name: Read the package's architecture
