@@ -71,8 +71,11 @@ pub(crate) fn lookups(config: &Config) -> Result<Option<Arc<Lookups>>, Error> {
         (drivers_openstack::NAME, config.drivers.openstack.as_ref().map(|driver| &driver.cloud)),
         ("heat", config.drivers.heat.as_ref()),
     ];
-    // Names mean the resources of the region in which clusters are built.
-    let of_driver = drivers.iter().find_map(|(_, cloud)| (*cloud)?.region.clone());
+    // Names mean the resources of the region in which clusters are built. The catalog would lack a region of
+    // another cloud, and no name would be looked up.
+    let clouds = drivers.iter().filter_map(|(_, cloud)| *cloud);
+    let mut local = clouds.filter(|cloud| is_same_keystone(&cloud.auth_url, &keystone.auth_url));
+    let of_driver = local.find_map(|cloud| cloud.region.clone());
     let region = of_driver.or_else(|| keystone.region.clone());
     let mut lookups =
         Lookups::new(session_with_timeout(keystone, wait)?.at(keystone.interface, region), settings);
@@ -82,6 +85,11 @@ pub(crate) fn lookups(config: &Config) -> Result<Option<Arc<Lookups>>, Error> {
         lookups = lookups.with_driver(name, Session::new(&cloud.auth_url, cloud.credentials.clone(), wire));
     }
     Ok(Some(Arc::new(lookups)))
+}
+
+fn is_same_keystone(first: &str, second: &str) -> bool {
+    let [first, second] = [first, second].map(|url| url.trim_end_matches('/').trim_end_matches("/v3"));
+    first == second
 }
 
 /// Loads the access policy.
@@ -117,4 +125,15 @@ pub(crate) fn tokens(config: &config::Api) -> Result<Tokens, Error> {
         );
     }
     Ok(tokens)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_keystone_is_known_with_and_without_its_version() {
+        assert!(is_same_keystone("https://id.example:5000/v3/", "https://id.example:5000"));
+        assert!(!is_same_keystone("https://id.example:5000/v3", "https://other.example:5000/v3"));
+    }
 }
