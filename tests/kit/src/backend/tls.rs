@@ -35,7 +35,10 @@ impl Tls {
         let issue = || {
             let issuer = Issuer::from_ca_cert_pem(ca_certificate, KeyPair::from_pem(ca_key)?)?;
             let key = KeyPair::generate()?;
-            let certificate = CertificateParams::new(names)?.signed_by(&key, &issuer)?;
+            let mut params = CertificateParams::new(names)?;
+            // Python demands it from 3.13 on.
+            params.use_authority_key_identifier_extension = true;
+            let certificate = params.signed_by(&key, &issuer)?;
             Ok(Self {
                 certificate: certificate.pem(),
                 key: key.serialize_pem(),
