@@ -65,7 +65,7 @@ pub use password::Password;
 pub use profile::{Environment, Profile};
 pub use rejection::{Cause as RejectionCause, Place, Rejection};
 pub use removal::Removal;
-pub use session::{Session, Target};
+pub use session::{Session, Target, with_version};
 pub use subnets::Subnets;
 pub use throttle::{Rate, Throttle};
 pub use token::{Granted, Named, Owned, Token};

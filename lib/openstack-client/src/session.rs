@@ -534,7 +534,8 @@ impl Session {
     }
 }
 
-fn with_version(auth_url: &str) -> String {
+/// Returns Keystone's URL with `/v3`, so that two ways to write it are equal.
+pub fn with_version(auth_url: &str) -> String {
     let url = auth_url.trim_end_matches('/');
     if url.ends_with("/v3") { url.to_owned() } else { format!("{url}/v3") }
 }
@@ -578,4 +579,15 @@ fn token_header(secret: &Secret) -> Result<HeaderValue, Error> {
 
 pub(crate) fn invalid_response(service: &str, reason: &str) -> Error {
     Error::InvalidResponse { service: service.to_owned(), reason: reason.chars().take(MESSAGE_MAX).collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::with_version;
+
+    #[test]
+    fn a_keystone_is_known_with_and_without_its_version() {
+        assert_eq!(with_version("https://id.example:5000/v3/"), with_version("https://id.example:5000"));
+        assert_ne!(with_version("https://id.example:5000/v3"), with_version("https://other.example:5000/v3"));
+    }
 }

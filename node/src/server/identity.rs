@@ -4,7 +4,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use api::{Identity, Lookups, Policy, Tokens};
-use openstack_client::{HttpTransport, Session};
+use openstack_client::{HttpTransport, Session, with_version};
 use raft::platform::Platform;
 
 use crate::{
@@ -74,7 +74,7 @@ pub(crate) fn lookups(config: &Config) -> Result<Option<Arc<Lookups>>, Error> {
     // Names mean the resources of the region in which clusters are built. The catalog would lack a region of
     // another cloud, and no name would be looked up.
     let clouds = drivers.iter().filter_map(|(_, cloud)| *cloud);
-    let mut local = clouds.filter(|cloud| is_same_keystone(&cloud.auth_url, &keystone.auth_url));
+    let mut local = clouds.filter(|cloud| with_version(&cloud.auth_url) == with_version(&keystone.auth_url));
     let of_driver = local.find_map(|cloud| cloud.region.clone());
     let region = of_driver.or_else(|| keystone.region.clone());
     let mut lookups =
@@ -85,11 +85,6 @@ pub(crate) fn lookups(config: &Config) -> Result<Option<Arc<Lookups>>, Error> {
         lookups = lookups.with_driver(name, Session::new(&cloud.auth_url, cloud.credentials.clone(), wire));
     }
     Ok(Some(Arc::new(lookups)))
-}
-
-fn is_same_keystone(first: &str, second: &str) -> bool {
-    let [first, second] = [first, second].map(|url| url.trim_end_matches('/').trim_end_matches("/v3"));
-    first == second
 }
 
 /// Loads the access policy.
@@ -125,15 +120,4 @@ pub(crate) fn tokens(config: &config::Api) -> Result<Tokens, Error> {
         );
     }
     Ok(tokens)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_keystone_is_known_with_and_without_its_version() {
-        assert!(is_same_keystone("https://id.example:5000/v3/", "https://id.example:5000"));
-        assert!(!is_same_keystone("https://id.example:5000/v3", "https://other.example:5000/v3"));
-    }
 }
