@@ -7,7 +7,7 @@ use drivers_cloud::{
     tenants::Tenants,
 };
 use drivers_core::{DesiredCluster, Error, TaggedResource};
-use openstack_client::{Credentials, keystone};
+use openstack_client::keystone;
 use tokio::time::Instant;
 
 use super::{
@@ -27,7 +27,7 @@ pub(super) struct Projects {
 impl Projects {
     /// Creates the sessions without connecting. Fails if the settings are invalid.
     pub(super) fn new(settings: Settings) -> Result<Self, Error> {
-        if settings.tenant_projects && !matches!(settings.credentials, Credentials::Password { .. }) {
+        if settings.tenant_projects && settings.credentials.in_project("any").is_none() {
             let message = "tenant_projects needs a user with a password: an application credential is for \
                            one project only";
             return Err(Error::Refused(message.to_owned()));

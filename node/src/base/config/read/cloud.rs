@@ -225,6 +225,12 @@ mod tests {
         config.map(|config| config.drivers.openstack.unwrap()).map_err(|error| error.0)
     }
 
+    #[tokio::test]
+    async fn a_configured_user_can_serve_the_tenants_projects() {
+        let heat = load(&[("drivers.heat.tenant_projects", "true")]).unwrap();
+        drivers::registry(&drivers::Settings { heat: Some(heat), ..Default::default() }).unwrap();
+    }
+
     #[test]
     fn each_registry_has_one_mirror_without_credentials() {
         let mirrors = |list| load_openstack("https://a", list).map(|settings| settings.registry_mirrors);
