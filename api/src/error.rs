@@ -204,6 +204,10 @@ impl Error {
         matches!(self.kind, Kind::Version(_))
     }
 
+    pub(crate) fn into_message(self) -> String {
+        self.message
+    }
+
     pub(crate) fn is(&self, class: Class) -> bool {
         self.kind == Kind::Class(class)
     }

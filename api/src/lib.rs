@@ -49,7 +49,7 @@ pub use auth::{Caller, Error as TokenError, Identity, Keystone, KeystoneSettings
 pub use control::{Control, Operator};
 pub use lookup::{Lookups, Service as LookupService, Settings as LookupSettings};
 pub use metrics::exposition;
-pub use resource::cluster::{NODES_MAX, driver::named as named_driver};
+pub use resource::cluster::{NODES_MAX, driver::named as named_driver, import::ImportPreview};
 pub use resource::operation::blocked;
 pub use rest::guard::{Activity, Framing, Peer, Rate, cors::is_origin, grouped};
 pub use router::{router, routes, service};

@@ -141,6 +141,8 @@ pub enum Gate {
     RequestsWithoutApi,
     /// A container on Mesos can publish ports, and its volumes are refused at the request.
     PortsOnMesos,
+    /// A held cluster can be committed, as one must be that a backup from before its commit has brought back.
+    CommitOfHeld,
 }
 
 impl Gate {
@@ -165,7 +167,9 @@ impl Gate {
             Self::PausedUpdates | Self::ReservedPorts | Self::ObservedReasons | Self::ConcurrentExecutes => {
                 21
             }
-            Self::SeveralDeadMasters | Self::RequestsWithoutApi | Self::PortsOnMesos => 23,
+            Self::SeveralDeadMasters | Self::RequestsWithoutApi | Self::PortsOnMesos | Self::CommitOfHeld => {
+                23
+            }
         };
         cluster_version >= since
     }

@@ -15,6 +15,14 @@ set_containerd_mirrors() {
     done
 }
 
+# magnum-capi-helm's chart adds this setting to an image that lacks it, so its mirrors rely on it.
+enable_registry_hosts() {
+    local file=/etc/containerd/config.toml table='[plugins."io.containerd.grpc.v1.cri".registry]'
+    ! reads_registry_hosts && ! grep -qF "$table" "$file" || return 0
+    systemctl stop containerd
+    printf '\n%s\nconfig_path = "/etc/containerd/certs.d"\n' "$table" >>"$file"
+}
+
 configuration_version() { sed -nE 's/^version *= *([0-9]+).*/\1/p'; }
 
 # From 2.3 on, containerd exits if a file in conf.d has a later format than its main file. NVIDIA's toolkit writes the latest there.

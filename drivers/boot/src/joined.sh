@@ -18,6 +18,7 @@ install_inherited_files() {
         base64 -d <<<"$content" >"$folder/inherited.new"
         install -D -m "$mode" "$folder/inherited.new" "$path"
     done <"$folder/inherited"
+    if grep -q ' /etc/containerd/certs.d/.*/hosts.toml ' "$folder/inherited"; then enable_registry_hosts; fi
 }
 
 # These units never change, and systemd loads a new one by itself. A reload takes seconds while the node's pods start.

@@ -52,7 +52,10 @@ mod snapshots;
 pub mod trial;
 mod upkeep;
 
+pub use infrastructure::Listener;
+
 pub use self::{
+    adopted::rehearsal::rehearse,
     base::{MAX_NODES, NAME, settings::Settings, store::Store},
     driver::{build, capabilities::OpenStackCapabilities, with_transport},
     plans::scaling,

@@ -2,7 +2,7 @@
 
 use crate::{
     Code, Facts, Report,
-    foreign::{Text, kubernetes::Object},
+    foreign::{Text, kubernetes::Object, openstack::Stack},
 };
 
 /// The annotation of each object that `jeroboam adopt` has paused.
@@ -11,6 +11,8 @@ pub const PAUSE_ANNOTATION: &str = "jeroboam.adoption";
 const JANITOR: &str = "janitor.capi.stackhpc.com";
 const ADDON_PROVIDER: &str = "addons.stackhpc.com";
 const CLUSTER_API: &str = "cluster.x-k8s.io";
+/// `magnum_host.py` has the same list.
+const FAILED_CHANGES: [&str; 3] = ["UPDATE_FAILED", "ROLLBACK_FAILED", "CHECK_FAILED"];
 
 /// Any other finalizer belongs to a controller that acts on a deletion, in ways that we do not know.
 fn is_known(finalizer: &str) -> bool {
@@ -23,16 +25,21 @@ fn is_stable(status: &Text) -> bool {
     status.ends_with("_COMPLETE") && !status.starts_with("DELETE_")
 }
 
-pub(crate) fn check_magnum(facts: &Facts, report: &mut Report) {
+/// A stack keeps running after a failed update, and nothing but its deletion is offered for it.
+fn is_at_rest(status: &Text, is_stack: bool) -> bool {
+    is_stable(status) || (is_stack && FAILED_CHANGES.contains(&status.as_str()))
+}
+
+pub(crate) fn check_magnum(facts: &Facts, is_stack: bool, report: &mut Report) {
     let cluster = &facts.cluster;
-    if !is_stable(&cluster.status) {
+    if !is_at_rest(&cluster.status, is_stack) {
         report.refuse(Code::Busy, format!("its status in Magnum is {}", cluster.status));
     }
     if cluster.project_id.get().is_none() {
         report.refuse(Code::Unreadable, "Magnum shows no project for it".to_owned());
     }
     for group in &facts.groups {
-        if !is_stable(&group.status) {
+        if !is_at_rest(&group.status, is_stack) {
             let reason = format!("the status of the node group {} is {}", group.name, group.status);
             report.refuse(Code::Busy, reason);
         }
@@ -40,10 +47,12 @@ pub(crate) fn check_magnum(facts: &Facts, report: &mut Report) {
 }
 
 pub(crate) fn check_stack(facts: &Facts, report: &mut Report) {
-    for stack in &facts.stacks {
-        if !is_stable(&stack.stack_status) {
-            let reason = format!("the status of the stack {} is {}", stack.id, stack.stack_status);
-            report.refuse(Code::Busy, reason);
+    for Stack { id, stack_status } in &facts.stacks {
+        let state = format!("the status of the stack {id} is {stack_status}");
+        if !is_at_rest(stack_status, true) {
+            report.refuse(Code::Busy, state);
+        } else if !is_stable(stack_status) {
+            report.notes.push(format!("{state}; only Magnum can repeat that change"));
         }
     }
 }
@@ -73,6 +82,10 @@ pub(crate) fn check_objects(facts: &Facts, report: &mut Report) {
                 }
             }
             "HelmRelease" | "Manifests" => check_addon(facts, object, report),
+            "ClusterCNI" => {
+                let reason = format!("the {title} manages its pod network, and cannot be paused");
+                report.refuse(Code::Controller, reason);
+            }
             _ => {}
         }
     }

@@ -1,6 +1,9 @@
 //! Writes the request with which the members hold a cluster that has passed its inspection.
 
-use std::{collections::BTreeMap, net::Ipv4Addr};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::Ipv4Addr,
+};
 
 use serde_json::{Map, Value, json};
 
@@ -12,11 +15,10 @@ use crate::{
     foreign::{
         Objects, Text,
         cluster_api::{InfrastructureSpec, Machine, OpenStackCluster},
-        kubernetes::Pod,
         only,
         openstack::{MagnumCluster, MagnumGroup},
     },
-    groups, inheritance, observed,
+    groups, hardware, inheritance, observed,
 };
 
 const CLUSTER_FIELDS: &str = "uuid name project_id user_id cluster_template_id status stack_id created_at \
@@ -37,12 +39,10 @@ pub struct Originals {
     pub ca: KeyPair,
     /// From the management cluster, with the Secrets that its objects name.
     pub objects: Objects,
-    /// From the cluster's ConfigMap `kubeadm-config`.
-    pub cluster_configuration: Value,
-    /// From its ConfigMap `kube-proxy`; null if it has none.
+    /// From the cluster's ConfigMap `kube-proxy`; null if it has none.
     pub proxy_configuration: Value,
-    /// The pod of one of its API servers.
-    pub api_server: Option<Pod>,
+    /// The zones of Cinder.
+    pub volume_zones: Vec<String>,
     /// The ID of the application credential in its Secret for the cloud.
     pub credential: Option<String>,
     /// The SSH key of its key pair.
@@ -104,10 +104,7 @@ pub fn import_request(evidence: &Evidence, driver: Driver, originals: &Originals
             group.insert("node_count".to_owned(), json!(found.nodes.len()));
             group.insert("resolved_flavor".to_owned(), json!(found.flavor));
             group.insert("resolved_image".to_owned(), json!(found.image));
-            if let Some(bound) = autoscaler_bound(&originals.objects, driver, row) {
-                // magnum-cluster-api takes it from a label if the group has none.
-                group.entry("max_node_count").or_insert(bound.into());
-            }
+            set_bounds(&facts.objects, driver, row, group);
         }
         request.insert("implied_labels".to_owned(), json!(implied_labels(&facts.objects)));
         request.insert("observed_labels".to_owned(), json!(observed::labels(&facts)));
@@ -150,22 +147,33 @@ fn stack(rows: &Rows) -> Result<Stack, Error> {
     Ok(stack)
 }
 
-/// The evidence has no values of annotations, so `objects` are the originals.
-fn autoscaler_bound(objects: &Objects, driver: Driver, row: &MagnumGroup) -> Option<u32> {
-    let group = objects.deployments.iter().find(|group| groups::is_for(driver, group, row))?;
-    group.metadata.annotation(observed::MAX_SIZE)?.parse().ok()
+/// Gives a group of an autoscaled cluster the bounds of the old autoscaler. Both drivers may take them from
+/// labels.
+fn set_bounds(objects: &Objects, driver: Driver, row: &MagnumGroup, group: &mut Map<String, Value>) {
+    let Some(set) = objects.deployments.iter().find(|set| groups::is_for(driver, set, row)) else { return };
+    let (min, max) = match observed::bounds(set) {
+        Some(bounds) => (json!(bounds.start()), json!(bounds.end())),
+        // Our autoscaler would resize any group that has a range.
+        None if observed::is_autoscaled(objects) && group.contains_key("max_node_count") => {
+            (json!(set.replicas), json!(set.replicas))
+        }
+        None => return,
+    };
+    group.insert("min_node_count".to_owned(), min);
+    group.insert("max_node_count".to_owned(), max);
 }
 
-/// Both drivers may take a boot volume from their configuration.
+/// Both drivers may take a boot volume from their configuration. A later group then gets the one that all
+/// present groups have.
 fn implied_labels(objects: &Objects) -> BTreeMap<&'static str, String> {
+    let volumes = || objects.server_templates.iter().map(|template| &template.content().root_volume);
+    let sizes = BTreeSet::from_iter(volumes().map(|volume| volume.size_gib.map(|size| size.to_string())));
+    let types = BTreeSet::from_iter(volumes().map(|volume| volume.kind.owned()));
     let mut labels = BTreeMap::new();
-    let volumes = objects.server_templates.iter().map(|template| &template.content().root_volume);
-    let Some(largest) = volumes.max_by_key(|volume| volume.size_gib) else { return labels };
-    if let Some(size) = largest.size_gib {
-        labels.insert("boot_volume_size", size.to_string());
-    }
-    if let Some(kind) = largest.kind.owned() {
-        labels.insert("boot_volume_type", kind);
+    for (label, values) in [(labels::BOOT_VOLUME_SIZE, sizes), (labels::BOOT_VOLUME_TYPE, types)] {
+        if let [Some(common)] = Vec::from_iter(values).as_slice() {
+            labels.insert(label.name, common.clone());
+        }
     }
     labels
 }
@@ -178,6 +186,8 @@ fn servers(facts: &Facts, driver: Driver, rows: &Rows, originals: &Originals) ->
     let ranges = &cluster.spec.cluster_network;
     let status = &infrastructure.status;
     let subnet = status.network.subnets.first().and_then(|subnet| subnet.id.owned());
+    let mut volume_zones = observed::volume_zones(&facts.objects);
+    volume_zones.extend(originals.volume_zones.iter().map(String::as_str));
     Ok(Servers {
         host: address(&endpoint.host, "/controlPlaneEndpoint/host")?,
         port: endpoint.port.ok_or_else(|| Error::refused("the API has no port"))?,
@@ -200,8 +210,8 @@ fn servers(facts: &Facts, driver: Driver, rows: &Rows, originals: &Originals) ->
         services: required_first(&ranges.services.cidr_blocks, "/clusterNetwork/services/cidrBlocks/0")?,
         public_key: originals.public_key.clone(),
         groups: node_groups(facts, driver, rows)?,
-        volume_zones: observed::volume_zones(&facts.objects),
-        kubeadm: inheritance::kubeadm(originals)?,
+        volume_zones: volume_zones.into_iter().map(str::to_owned).collect(),
+        kubeadm: inheritance::kubeadm(facts, originals)?,
         secrets: inheritance::secrets(&originals.objects, &rows.cluster)?,
     })
 }
@@ -259,6 +269,7 @@ fn node_group(facts: &Facts, driver: Driver, row: &MagnumGroup) -> Result<NodeGr
         },
         node_labels: inheritance::node_labels(&set.machine_labels, objects.kubeadm_of(set)),
         nodes,
+        hardware: Some(hardware::of(objects, set, server)),
     })
 }
 

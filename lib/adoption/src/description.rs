@@ -12,6 +12,21 @@ pub const OWNER_ANNOTATION: &str = "cluster.x-k8s.io/owner-kind";
 /// Its value on the masters while Cluster API is paused. Any other shows that Cluster API has run since.
 pub const OWNER: &str = "Jeroboam";
 
+/// The name of the objects with which the owner runs the autoscaler beside the old masters.
+pub const AUTOSCALER: &str = "jeroboam-autoscaler";
+
+/// Returns the paths of those objects: the Deployment, and then what it needs.
+pub fn autoscaler_paths() -> [String; 5] {
+    [
+        "/apis/apps/v1/namespaces/kube-system/deployments",
+        "/api/v1/namespaces/kube-system/secrets",
+        "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
+        "/apis/rbac.authorization.k8s.io/v1/clusterroles",
+        "/api/v1/namespaces/kube-system/serviceaccounts",
+    ]
+    .map(|collection| format!("{collection}/{AUTOSCALER}"))
+}
+
 /// A cluster's resources.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -56,7 +71,7 @@ pub struct Servers {
     pub public_key: Option<String>,
     /// By their names in Magnum.
     pub groups: BTreeMap<String, NodeGroup>,
-    /// The zones of Cinder in which the old driver creates volumes.
+    /// The zones of Cinder.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volume_zones: Vec<String>,
     pub kubeadm: Kubeadm,
@@ -96,6 +111,38 @@ pub struct NodeGroup {
     /// The labels that the old driver gives the group's Nodes.
     pub node_labels: BTreeMap<String, String>,
     pub nodes: Vec<Node>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hardware: Option<Hardware>,
+}
+
+/// What the old driver asks of the cloud for a group's servers, beside their flavor and image. Ledgers store
+/// it, so a new field needs a default.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Hardware {
+    /// `None` if Nova chooses, or if the group is spread over several.
+    pub zone: Option<String>,
+    pub boot_volume: Option<Volume>,
+    /// For etcd on a master, and for containers on a worker.
+    pub data_volume: Option<Volume>,
+    pub config_drive: bool,
+    /// For Nova's scheduler.
+    pub hints: BTreeMap<String, Value>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Volume {
+    pub size_gb: u64,
+    pub volume_type: Option<String>,
+    pub zone: VolumeZone,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum VolumeZone {
+    /// Cinder chooses.
+    Default,
+    OfServer,
+    Named(String),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -158,6 +205,9 @@ pub struct File {
 }
 
 impl File {
+    /// The audit policy of magnum-cluster-api.
+    pub const AUDIT_POLICY: &str = "/etc/kubernetes/audit-policy/apiserver-audit-policy.yaml";
+
     /// Whether new nodes need the file at this path. Our boot scripts replace the drivers' other files.
     pub fn is_inherited(path: &str) -> bool {
         let directories = [

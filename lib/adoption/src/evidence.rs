@@ -9,7 +9,11 @@ use serde_json::{Map, Value, json};
 use sha2::{Digest as _, Sha256};
 
 use crate::{
-    foreign::{kubernetes::Node, openstack::MagnumCluster},
+    foreign::{
+        kubernetes::{Node, StaticPod},
+        openstack::MagnumCluster,
+    },
+    observed::{MAX_SIZE, MIN_SIZE},
     report::Obstacle,
 };
 
@@ -21,14 +25,20 @@ const OPENSTACK_FIELDS: &str = "id uuid name project_id tenant_id status cluster
                                 role node_count stack_status provisioning_status locked \
                                 OS-EXT-STS:task_state device_id network_id port_id vip_port_id \
                                 floating_ip_address fixed_ips vip_address provider \
-                                OS-EXT-AZ:availability_zone policy policies";
+                                OS-EXT-AZ:availability_zone policy policies flavor security_groups cidr \
+                                allowed_cidrs";
+/// The further fields of Magnum's clusters, node groups and templates. A proxy's URL may hold a password.
+const MAGNUM_FIELDS: &str = "user_id cluster_template_id created_at keypair coe network_driver image_id \
+                             flavor_id master_flavor_id docker_volume_size min_node_count max_node_count \
+                             fixed_network fixed_subnet floating_ip_enabled master_lb_enabled";
 
 /// The fields of a spec whose values may be secrets.
 const SECRET_FIELDS: [&str; 7] =
     ["content", "token", "tlsBootstrapToken", "passwd", "additionalConfig", "variables", "overrides"];
 
 const STATUS_FIELDS: &str = "phase ready observedGeneration updatedReplicas nodeRef network router \
-                             controlPlaneSecurityGroup workerSecurityGroup apiServerLoadBalancer";
+                             controlPlaneSecurityGroup workerSecurityGroup apiServerLoadBalancer \
+                             upToDateReplicas initialization apiServerManagedLoadBalancer";
 
 /// A kind of cloud resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -43,6 +53,7 @@ pub enum Resource {
     Router,
     SecurityGroup,
     Balancer,
+    Listener,
     FloatingIp,
     ServerGroup,
 }
@@ -59,6 +70,7 @@ impl Resource {
             Self::Router => "router",
             Self::SecurityGroup => "security group",
             Self::Balancer => "load balancer",
+            Self::Listener => "listener",
             Self::FloatingIp => "floating IP",
             Self::ServerGroup => "server group",
         }
@@ -76,6 +88,8 @@ pub struct Evidence {
     pub keys: BTreeMap<String, Result<Option<i64>, String>>,
     pub(crate) cluster: Value,
     pub(crate) groups: Vec<Value>,
+    #[serde(default)]
+    template: Value,
     /// Of the cluster and its node groups. The values may be passwords.
     #[serde(default)]
     pub(crate) label_names: BTreeSet<String>,
@@ -83,6 +97,11 @@ pub struct Evidence {
     pub(crate) objects: Vec<Value>,
     pub(crate) resources: BTreeMap<Resource, Vec<Value>>,
     pub(crate) nodes: Vec<Node>,
+    #[serde(default)]
+    pub(crate) static_pods: Vec<StaticPod>,
+    /// From the cluster's ConfigMap `kubeadm-config`.
+    #[serde(default)]
+    pub configuration: Value,
 }
 
 impl Evidence {
@@ -90,7 +109,7 @@ impl Evidence {
     pub fn new(cluster: &Value, now_s: i64) -> Self {
         Self {
             now_s,
-            cluster: known_fields(cluster),
+            cluster: magnum_fields(cluster),
             label_names: label_names(cluster).collect(),
             ..Self::default()
         }
@@ -98,8 +117,13 @@ impl Evidence {
 
     /// Adds one of Magnum's node groups.
     pub fn add_group(&mut self, group: &Value) {
-        self.groups.push(known_fields(group));
+        self.groups.push(magnum_fields(group));
         self.label_names.extend(label_names(group));
+    }
+
+    /// Adds its template.
+    pub fn set_template(&mut self, template: &Value) {
+        self.template = magnum_fields(template);
     }
 
     /// Adds a resource of the cloud.
@@ -112,10 +136,15 @@ impl Evidence {
         let mut metadata =
             pick(&object["metadata"], "name namespace labels finalizers generation deletionTimestamp");
         // An annotation may hold a copy of the whole object.
-        let annotations = object["metadata"]["annotations"].as_object().into_iter().flat_map(Map::keys);
-        metadata["annotations"] = annotations.map(|name| (name.clone(), "")).collect();
+        let mut annotations = object["metadata"]["annotations"].as_object().cloned().unwrap_or_default();
+        for (name, value) in &mut annotations {
+            if ![MIN_SIZE, MAX_SIZE].contains(&name.as_str()) {
+                *value = "".into();
+            }
+        }
+        metadata["annotations"] = annotations.into();
         let (spec, status) = match object["kind"].as_str() {
-            Some("HelmRelease" | "Manifests") => {
+            Some("HelmRelease" | "Manifests" | "ClusterCNI") => {
                 (pick(&object["spec"], "paused"), pick(&object["status"], "phase"))
             }
             Some("CustomResourceDefinition") => {
@@ -125,13 +154,23 @@ impl Evidence {
             }
             _ => (without_secrets(&object["spec"]), pick(&object["status"], STATUS_FIELDS)),
         };
-        self.objects
-            .push(json!({"kind": object["kind"], "metadata": metadata, "spec": spec, "status": status}));
+        self.objects.push(json!({
+            "apiVersion": object["apiVersion"],
+            "kind": object["kind"],
+            "metadata": metadata,
+            "spec": spec,
+            "status": status,
+        }));
     }
 
     /// Adds one of the cluster's own Nodes.
     pub fn add_node(&mut self, node: Node) {
         self.nodes.push(node);
+    }
+
+    /// Adds a component of one of its masters.
+    pub fn add_static_pod(&mut self, pod: StaticPod) {
+        self.static_pods.push(pod);
     }
 
     /// The name of its Cluster object, or the ID of its stack. The inspection reports a cluster that cannot
@@ -152,6 +191,17 @@ fn label_names(row: &Value) -> impl Iterator<Item = String> {
 
 fn known_fields(resource: &Value) -> Value {
     pick(resource, OPENSTACK_FIELDS)
+}
+
+/// Keeps the values of the labels that a driver reads and that we know. None of those is a password.
+fn magnum_fields(row: &Value) -> Value {
+    let mut fields = pick(row, &format!("{OPENSTACK_FIELDS} {MAGNUM_FIELDS}"));
+    if let Some(labels) = row["labels"].as_object() {
+        let mut labels = labels.clone();
+        labels.retain(|name, _| labels::magnum::is_read_by_any(name));
+        fields["labels"] = labels.into();
+    }
+    fields
 }
 
 /// Keeps the shape, so that an unknown setting is still noticed. A command is known by its digest.

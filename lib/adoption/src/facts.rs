@@ -9,9 +9,10 @@ use crate::{
     Evidence, Resource,
     foreign::{
         Invalid, Objects, Text, kubernetes,
-        kubernetes::Node,
+        kubernetes::{Node, StaticPod},
         openstack::{
-            Balancer, FloatingIp, Identified, MagnumCluster, MagnumGroup, Port, Server, ServerGroup, Stack,
+            Balancer, FloatingIp, Identified, Listener, MagnumCluster, MagnumGroup, Port, Server,
+            ServerGroup, Stack,
         },
         parse,
     },
@@ -27,10 +28,15 @@ pub(crate) struct Facts {
     /// The kinds of add-ons that can be paused.
     pub(crate) pausable_kinds: Vec<String>,
     pub(crate) nodes: Vec<Node>,
+    pub(crate) static_pods: Vec<StaticPod>,
+    /// kubeadm's `ClusterConfiguration`.
+    pub(crate) configuration: Value,
     pub(crate) stacks: Vec<Stack>,
     pub(crate) servers: Vec<Server>,
     pub(crate) ports: Vec<Port>,
     pub(crate) balancers: Vec<Balancer>,
+    /// That of the API.
+    pub(crate) listener: Option<Listener>,
     pub(crate) floating_ips: Vec<FloatingIp>,
     pub(crate) server_groups: Vec<ServerGroup>,
     /// The kind and the ID of each of the cloud's resources.
@@ -55,6 +61,8 @@ impl Facts {
     pub(crate) fn of(evidence: &Evidence) -> Self {
         let mut facts = Self {
             nodes: evidence.nodes.clone(),
+            static_pods: evidence.static_pods.clone(),
+            configuration: evidence.configuration.clone(),
             label_names: evidence.label_names.clone(),
             ..Self::default()
         };
@@ -105,6 +113,7 @@ impl Facts {
             Resource::Server => self.servers.push(parse(&title, resource)?),
             Resource::Port => self.ports.push(parse(&title, resource)?),
             Resource::Balancer => self.balancers.push(parse(&title, resource)?),
+            Resource::Listener => self.listener = Some(parse(&title, resource)?),
             Resource::FloatingIp => self.floating_ips.push(parse(&title, resource)?),
             Resource::ServerGroup => self.server_groups.push(parse(&title, resource)?),
             Resource::Network | Resource::Subnet | Resource::Router | Resource::SecurityGroup => {}

@@ -4,38 +4,42 @@
 //! value for each flag, because kubeadm's `extraArgs` cannot repeat one faithfully: an entry discards
 //! kubeadm's own value, and some versions sort entries of the same name by their values.
 
-/// The meaning of a flag that is given several times.
-#[derive(Clone, Copy)]
-pub(crate) enum Repetition {
-    /// The last value counts.
-    Replaces,
-    /// The values are comma-separated lists, and all count in their order.
-    Accumulates,
-}
+use std::collections::BTreeMap;
 
-/// Returns the single value that means the same as all occurrences of a flag in a command line.
-pub(crate) fn value(command: &[String], name: &str, repetition: Repetition) -> Option<String> {
-    let values = occurrences(command, name);
-    let last = values.last()?;
-    match repetition {
-        Repetition::Replaces => Some((*last).to_owned()),
-        Repetition::Accumulates => Some(join(&values)),
-    }
-}
+/// The flags whose values add up when they are repeated. Of any other, the last one counts.
+const LISTS: [&str; 6] = [
+    "authorization-mode",
+    "disable-admission-plugins",
+    "enable-admission-plugins",
+    "feature-gates",
+    "runtime-config",
+    "tls-cipher-suites",
+];
 
-/// Finds both `--name=value` and `--name value`.
-fn occurrences<'a>(command: &'a [String], name: &str) -> Vec<&'a str> {
-    let flag = format!("--{name}");
-    let mut values = Vec::new();
-    let mut words = command.iter().map(String::as_str);
-    while let Some(word) = words.next() {
-        match word.split_once('=') {
-            Some((found, value)) if found == flag => values.push(value),
-            None if word == flag => values.extend(words.next()),
-            _ => {}
-        }
+/// Returns the value in effect of each flag.
+pub(crate) fn effective<'a>(
+    flags: impl IntoIterator<Item = (&'a str, &'a str)>,
+) -> BTreeMap<&'a str, String> {
+    let mut values = BTreeMap::<_, String>::new();
+    for (name, value) in flags {
+        let present = values.entry(name).or_default();
+        *present = if LISTS.contains(&name) { join(&[present, value]) } else { value.to_owned() };
     }
     values
+}
+
+/// Returns the flags of a command line in their order: `--name=value`, `--name value`, or `--name` for true.
+pub(crate) fn parse(command: &[String]) -> Vec<(&str, &str)> {
+    let mut flags = Vec::new();
+    let mut words = command.iter().map(String::as_str).peekable();
+    while let Some(word) = words.next() {
+        let Some(flag) = word.strip_prefix("--") else { continue };
+        flags.push(match flag.split_once('=') {
+            Some(pair) => pair,
+            None => (flag, words.next_if(|next| !next.starts_with("--")).unwrap_or("true")),
+        });
+    }
+    flags
 }
 
 /// Keeps only the first occurrence of each item.

@@ -75,7 +75,7 @@ fn check_set(objects: &Objects, set: &MachineGroup, report: &mut Report) {
     }
     let has_kubeadm = match &set.role {
         Role::Masters { .. } => true,
-        Role::Workers { kubeadm_template } => {
+        Role::Workers { kubeadm_template, .. } => {
             kubeadm_template.as_ref().is_some_and(|template| objects.has(template))
         }
     };

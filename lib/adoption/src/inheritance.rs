@@ -7,9 +7,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use crate::{
-    Error, Originals,
+    Error, Facts, Originals,
     description::{File, KeyPair, Kubeadm, Secrets},
-    flags::{self, Repetition},
+    flags,
     foreign::{
         self, Objects,
         cluster_api::{KubeadmFile, KubeadmSpec, Template},
@@ -19,18 +19,18 @@ use crate::{
 
 /// Both drivers add the Keystone webhook to the API server's manifest after kubeadm has run, so kubeadm's
 /// configuration lacks it.
-const WEBHOOK_FLAGS: [(&str, Repetition); 3] = [
-    ("authentication-token-webhook-config-file", Repetition::Replaces),
-    ("authorization-webhook-config-file", Repetition::Replaces),
+const WEBHOOK_FLAGS: [&str; 3] = [
+    "authentication-token-webhook-config-file",
+    "authorization-webhook-config-file",
     // They append `Webhook` as a second flag, after kubeadm's `Node,RBAC`.
-    (AUTHORIZATION_MODE, Repetition::Accumulates),
+    AUTHORIZATION_MODE,
 ];
 const AUTHORIZATION_MODE: &str = "authorization-mode";
 const WEBHOOKS: &str = "/etc/kubernetes/webhooks";
 /// Cluster API copies the labels of these domains from a Machine to its Node.
 const SYNCED_DOMAINS: [&str; 3] =
     ["node-role.kubernetes.io", "node-restriction.kubernetes.io", "node.cluster.x-k8s.io"];
-const NODE_LABELS: &str = "node-labels";
+pub(crate) const NODE_LABELS: &str = "node-labels";
 
 /// The parts of kubeadm's `ClusterConfiguration` that the webhook changes. Their items are passed on whole.
 #[derive(Default, Deserialize)]
@@ -81,7 +81,7 @@ pub(crate) fn secrets(objects: &Objects, cluster: &MagnumCluster) -> Result<Secr
     })
 }
 
-fn files(objects: &Objects, kubeadm: Option<&KubeadmSpec>) -> Result<Vec<File>, Error> {
+pub(crate) fn files(objects: &Objects, kubeadm: Option<&KubeadmSpec>) -> Result<Vec<File>, Error> {
     let Some(kubeadm) = kubeadm else { return Ok(Vec::new()) };
     let inherited = kubeadm.files.iter().filter(|old| File::is_inherited(&old.path));
     inherited.map(|old| file(objects, old)).collect()
@@ -108,17 +108,16 @@ fn file(objects: &Objects, old: &KubeadmFile) -> Result<File, Error> {
     Ok(File { path: path.clone(), mode, base64: BASE64.encode(&content) })
 }
 
-pub(crate) fn kubeadm(originals: &Originals) -> Result<Kubeadm, Error> {
-    let mut cluster = originals.cluster_configuration.clone();
+pub(crate) fn kubeadm(facts: &Facts, originals: &Originals) -> Result<Kubeadm, Error> {
+    let mut cluster = facts.configuration.clone();
     if cluster["apiVersion"] != "kubeadm.k8s.io/v1beta4"
         || !(cluster["apiServer"].is_object() || cluster["apiServer"].is_null())
     {
         let reason = "its ConfigMap kubeadm-config lacks a ClusterConfiguration of version v1beta4";
         return Err(Error::refused(reason));
     }
-    let container = originals.api_server.as_ref().and_then(|pod| pod.spec.containers.first());
-    match container {
-        Some(container) if !container.command.is_empty() => add_webhook(&mut cluster, &container.command)?,
+    match facts.static_pods.iter().find(|pod| pod.component == "kube-apiserver") {
+        Some(pod) if !pod.command.is_empty() => add_webhook(&mut cluster, &pod.command)?,
         _ => return Err(Error::refused("no pod shows the flags of its API server")),
     }
     let mut kubelet = Vec::new();
@@ -131,18 +130,14 @@ pub(crate) fn kubeadm(originals: &Originals) -> Result<Kubeadm, Error> {
 
 /// Adds the flags and the volume of the webhook to a `ClusterConfiguration`, if the API server runs with one.
 fn add_webhook(cluster: &mut Value, command: &[String]) -> Result<(), Error> {
-    let mut running = Vec::new();
-    for (name, repetition) in WEBHOOK_FLAGS {
-        if let Some(value) = flags::value(command, name, repetition) {
-            running.push((name, value));
-        }
-    }
+    let mut all = flags::effective(flags::parse(command));
+    let running = Vec::from_iter(WEBHOOK_FLAGS.into_iter().filter_map(|name| all.remove_entry(name)));
     if running.iter().all(|(name, _)| *name == AUTHORIZATION_MODE) {
         return Ok(());
     }
     let ClusterConfiguration { api_server } = foreign::parse("its ClusterConfiguration", cluster)?;
     let mut flags = api_server.extra_args;
-    flags.retain(|flag| WEBHOOK_FLAGS.iter().all(|(name, _)| flag["name"] != *name));
+    flags.retain(|flag| WEBHOOK_FLAGS.iter().all(|name| flag["name"] != *name));
     for (name, value) in running {
         flags.push(json!({"name": name, "value": value}));
     }

@@ -4,7 +4,8 @@
 //! Magnum, Cluster API, the cloud and the cluster's Nodes must agree (`groups`, `machines`,
 //! `infrastructure`), nothing may be under way (`activity`), and each setting must be one that a driver
 //! writes (`settings`). For a cluster that passes, [`import_request`] writes the [`description`] that the
-//! members take.
+//! members take. The caller renders the next nodes from that, and [`rehearsal`] compares them with the running
+//! ones.
 //!
 //! # Invariants
 //! * A missing field, a failed read and an unknown setting are obstacles. No default stands in for them.
@@ -21,11 +22,13 @@ mod facts;
 mod flags;
 pub mod foreign;
 mod groups;
+mod hardware;
 mod infrastructure;
 mod inheritance;
 mod keys;
 mod machines;
 mod observed;
+pub mod rehearsal;
 mod report;
 mod settings;
 
@@ -35,7 +38,7 @@ pub use driver::Driver;
 pub use error::Error;
 pub use evidence::{Evidence, KEYS, Resource};
 use facts::Facts;
-pub use report::{Code, Group, Obstacle, Report, Verdict};
+pub use report::{Code, Difference, Group, Obstacle, Report, Verdict};
 
 /// Reports each obstacle to the adoption of a cluster.
 pub fn inspect(evidence: &Evidence) -> Report {
@@ -46,10 +49,11 @@ pub fn inspect(evidence: &Evidence) -> Report {
     }
     // After a failed read, an object that is missing from the facts may well exist.
     let is_complete = evidence.failures.is_empty() && facts.invalid.is_empty();
+    let driver = Driver::of(&facts);
     if is_complete || facts.cluster.backend_name().is_some() {
-        activity::check_magnum(&facts, &mut report);
+        activity::check_magnum(&facts, driver == Ok(Driver::Heat), &mut report);
     }
-    match Driver::of(&facts) {
+    match driver {
         Ok(Driver::Heat) => {
             report.driver = Some(Driver::Heat);
             activity::check_stack(&facts, &mut report);

@@ -1,7 +1,10 @@
 //! Reads a cluster's settings from its objects. Magnum's labels do not tell them: a driver ignores some, and
 //! takes others from the template or from its own configuration.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
 
 use labels::{
     API_MASTER_LB_ALLOWED_CIDRS, AUTO_HEALING_ENABLED, AUTO_SCALING_ENABLED,
@@ -12,31 +15,43 @@ use crate::{
     Driver, Facts, Report,
     foreign::{
         Objects, Text,
-        cluster_api::{Machine, MachineGroup, ServerSpec},
+        cluster_api::{MachineGroup, ServerSpec},
         only,
     },
+    hardware::{self, ETCD_DEVICE},
 };
 
-/// Both drivers set it on the MachineDeployments that their autoscaler may resize.
+/// Both drivers set these on the MachineDeployments that their autoscaler may resize.
+pub(crate) const MIN_SIZE: &str = "cluster.x-k8s.io/cluster-api-autoscaler-node-group-min-size";
 pub(crate) const MAX_SIZE: &str = "cluster.x-k8s.io/cluster-api-autoscaler-node-group-max-size";
-/// Both drivers give this name to the volume for etcd.
-const ETCD_DEVICE: &str = "etcd";
+
+/// Returns the sizes between which the old autoscaler keeps a group, if it resizes that.
+pub(crate) fn bounds(group: &MachineGroup) -> Option<RangeInclusive<u32>> {
+    let size = |name| group.metadata.annotation(name)?.parse().ok();
+    Some(size(MIN_SIZE)?..=size(MAX_SIZE)?)
+}
+
+pub(crate) fn is_autoscaled(objects: &Objects) -> bool {
+    objects.deployments.iter().any(|group| bounds(group).is_some())
+}
 
 /// Returns the labels that describe the running cluster. An empty value means that the label is not in effect.
 pub(crate) fn labels(facts: &Facts) -> BTreeMap<&'static str, String> {
     let objects = &facts.objects;
-    let etcd = masters_server(objects).and_then(|server| server.device(ETCD_DEVICE));
     let mut labels = BTreeMap::from([
         (AUTO_HEALING_ENABLED.name, is_healed(objects).to_string()),
         (API_MASTER_LB_ALLOWED_CIDRS.name, allowed_ranges(facts).join(",")),
-        (CONTROL_PLANE_AVAILABILITY_ZONES.name, Vec::from_iter(masters_zones(objects)).join(",")),
+        (CONTROL_PLANE_AVAILABILITY_ZONES.name, Vec::from_iter(spread_zones(objects)).join(",")),
     ]);
-    if let Some(etcd) = etcd {
-        labels.extend(etcd.size_gib.map(|size| (ETCD_VOLUME_SIZE.name, size.to_string())));
-        labels.extend(etcd.storage.volume.kind.owned().map(|kind| (ETCD_VOLUME_TYPE.name, kind)));
+    match masters_server(objects).and_then(|server| server.device(ETCD_DEVICE)) {
+        Some(etcd) if !etcd.is_local() => {
+            labels.extend(etcd.size_gib.map(|size| (ETCD_VOLUME_SIZE.name, size.to_string())));
+            labels.extend(etcd.storage.volume.kind.owned().map(|kind| (ETCD_VOLUME_TYPE.name, kind)));
+        }
+        _ => labels.extend([(ETCD_VOLUME_SIZE.name, String::new())]),
     }
     // Without such a group, the label may still wait for one with bounds.
-    if objects.deployments.iter().any(|group| group.metadata.annotation(MAX_SIZE).is_some()) {
+    if is_autoscaled(objects) {
         labels.insert(AUTO_SCALING_ENABLED.name, true.to_string());
     }
     labels
@@ -48,61 +63,47 @@ fn masters_server(objects: &Objects) -> Option<&ServerSpec> {
 
 /// Healing deletes servers, so it stays on only if Cluster API heals every group of workers.
 fn is_healed(objects: &Objects) -> bool {
-    let is_checked = |group| objects.health_checks.iter().any(|check| check.covers(group));
+    let is_checked =
+        |group: &MachineGroup| objects.health_checks.iter().any(|check| check.covers(&group.machine_labels));
     !objects.health_checks.is_empty() && objects.deployments.iter().all(is_checked)
 }
 
 /// The OpenStack provider applies the ranges only to a listener that can filter, which that of OVN cannot.
-fn allowed_ranges(facts: &Facts) -> Vec<&str> {
-    let filters = facts.balancers.first().is_some_and(|balancer| !balancer.provider.is("ovn"));
-    match only(&facts.objects.openstack_clusters) {
-        Some(cluster) if filters => texts(&cluster.spec.api_server_load_balancer.allowed_cidrs).collect(),
-        _ => Vec::new(),
-    }
+fn allowed_ranges(facts: &Facts) -> Vec<String> {
+    let can_filter = facts.balancers.first().is_some_and(|balancer| !balancer.provider.is("ovn"));
+    let is_open = facts.listener.as_ref().is_some_and(|listener| listener.allowed_cidrs.is_empty());
+    let Some(cluster) = only(&facts.objects.openstack_clusters).filter(|_| can_filter && !is_open) else {
+        return Vec::new();
+    };
+    let given = cluster.spec.api_server_load_balancer.allowed_cidrs.iter().filter_map(Text::get);
+    // It also takes single addresses.
+    given.map(|text| if text.contains('/') { text.to_owned() } else { format!("{text}/32") }).collect()
 }
 
-fn texts(list: &[Text]) -> impl Iterator<Item = &str> {
-    list.iter().filter_map(Text::get)
+/// Returns the zones over which the masters are spread. Masters that Cluster API has put into one zone without
+/// a list show no such wish.
+fn spread_zones(objects: &Objects) -> BTreeSet<&str> {
+    let Some(masters) = only(&objects.control_planes) else { return BTreeSet::new() };
+    let zones = hardware::zones(objects, masters);
+    if zones.len() > 1 { zones } else { hardware::listed_zones(objects) }
 }
 
-/// Returns the zones over which the masters are spread; none if Nova chooses.
-fn masters_zones(objects: &Objects) -> BTreeSet<&str> {
-    let clusters = objects.openstack_clusters.iter();
-    let named = BTreeSet::from_iter(
-        clusters.flat_map(|cluster| texts(&cluster.spec.control_plane_availability_zones)),
-    );
-    if !named.is_empty() {
-        return named;
-    }
-    // Without a list, Cluster API spreads them over all zones. One zone alone shows no such wish.
-    let taken = zones_of(objects.machines.iter().filter(|machine| machine.is_master()));
-    if taken.len() > 1 { taken } else { BTreeSet::new() }
-}
-
-fn zones_of<'a>(machines: impl Iterator<Item = &'a Machine>) -> BTreeSet<&'a str> {
-    machines.filter_map(|machine| machine.spec.failure_domain.get()).collect()
-}
-
-fn volume_zones_of<'a>(objects: &'a Objects, group: &'a MachineGroup) -> BTreeSet<&'a str> {
+/// Returns the zones of Cinder in which the old driver creates volumes.
+pub(crate) fn volume_zones(objects: &Objects) -> BTreeSet<&str> {
     let mut zones = BTreeSet::new();
-    for zone in objects.server_of(group).into_iter().flat_map(ServerSpec::volume_zones) {
-        if zone.from.is("Machine") {
-            zones.extend(zones_of(objects.machines_of(group)));
+    for group in objects.groups() {
+        for zone in objects.server_of(group).into_iter().flat_map(ServerSpec::volume_zones) {
+            if zone.from.is("Machine") {
+                zones.extend(hardware::zones(objects, group));
+            }
+            zones.extend(zone.name.get());
         }
-        zones.extend(zone.name.get());
     }
     zones
 }
 
-/// Returns the zones of Cinder in which the old driver creates volumes.
-pub(crate) fn volume_zones(objects: &Objects) -> Vec<String> {
-    let zones = BTreeSet::from_iter(objects.groups().flat_map(|group| volume_zones_of(objects, group)));
-    zones.into_iter().map(str::to_owned).collect()
-}
-
 /// Tells the operator where the cluster will not behave as its labels or its old driver suggest.
 pub(crate) fn note_differences(facts: &Facts, driver: Driver, report: &mut Report) {
-    let objects = &facts.objects;
     let names = facts.label_names.iter().map(String::as_str);
     let ignored = Vec::from_iter(names.filter(|name| magnum::has_ignored_label(driver.word(), name)));
     if !ignored.is_empty() {
@@ -112,19 +113,17 @@ pub(crate) fn note_differences(facts: &Facts, driver: Driver, report: &mut Repor
             ignored.join(", ")
         ));
     }
-    if !allowed_ranges(facts).is_empty() {
-        let note = "its API admits only some networks; manage adds drivers.openstack.api_cidr to them";
-        report.notes.push(note.to_owned());
+    let ranges = allowed_ranges(facts);
+    if !ranges.is_empty() {
+        report.notes.push(format!(
+            "its API admits only {}; each member must call from there until commit adds \
+             drivers.openstack.api_cidr",
+            ranges.join(", ")
+        ));
     }
-    for group in objects.groups() {
-        let of_volumes = volume_zones_of(objects, group);
-        if !of_volumes.is_empty() && !of_volumes.is_subset(&zones_of(objects.machines_of(group))) {
-            report.notes.push(format!(
-                "the {} has its volumes in the zone {}, but not its servers; new volumes may be in Cinder's \
-                 default zone",
-                group.title(),
-                Vec::from_iter(of_volumes).join(", ")
-            ));
-        }
+    if is_autoscaled(&facts.objects) {
+        let note = "it stays autoscaled only if the members have autoscaler.advertise, and its masters can \
+                    pull the autoscaler's image";
+        report.notes.push(note.to_owned());
     }
 }

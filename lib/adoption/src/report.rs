@@ -1,5 +1,7 @@
 //! The result of one cluster's inspection.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -33,6 +35,10 @@ pub enum Code {
     Setting,
     /// A controller could not be stopped.
     Controller,
+    /// A new node would differ from the running ones, and no reason is known.
+    Difference,
+    /// The members would change the cloud as soon as they manage the cluster.
+    CloudChange,
 }
 
 impl Code {
@@ -52,6 +58,10 @@ impl Code {
                 "remove the setting and let Cluster API replace the nodes, or leave the cluster with Magnum"
             }
             Self::Controller => "upgrade or remove that controller",
+            Self::Difference => {
+                "undo the change that bypassed Magnum; or, if new nodes may differ so, give --accept SETTING"
+            }
+            Self::CloudChange => "repair the resource, or let Cluster API do that",
         }
     }
 }
@@ -86,6 +96,32 @@ pub struct Group {
     pub size: usize,
 }
 
+/// A setting in which the next nodes would differ from the running ones.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Difference {
+    /// Its name, such as `kubelet.node-ip`.
+    pub setting: String,
+    /// The node groups that have this difference.
+    pub groups: Vec<String>,
+    /// Its value on running nodes; `None` if they lack it.
+    pub running: Option<String>,
+    /// Its value on the next ones.
+    pub next: Option<String>,
+    /// Why that is so. Without one, the difference is an obstacle.
+    pub explanation: Option<&'static str>,
+}
+
+impl fmt::Display for Difference {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} of {}: ", self.setting, self.groups.join(", "))?;
+        match (&self.running, &self.next) {
+            (Some(running), Some(next)) => write!(f, "{running:.200} becomes {next:.200}"),
+            (Some(running), None) => write!(f, "{running:.200} is dropped"),
+            (None, next) => write!(f, "{:.200} is added", next.as_deref().unwrap_or_default()),
+        }
+    }
+}
+
 /// The findings for one cluster.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
@@ -107,6 +143,10 @@ pub struct Report {
     pub obstacles: Vec<Obstacle>,
     /// Facts that the operator should know, and that prevent nothing.
     pub notes: Vec<String>,
+    /// From the [rehearsal](crate::rehearsal), which needs a cluster without other obstacles.
+    pub differences: Vec<Difference>,
+    /// The changes that `manage` would make in the cloud. Each is an obstacle too.
+    pub cloud_changes: Vec<String>,
 }
 
 impl Report {
@@ -126,10 +166,14 @@ impl Report {
             groups: Vec::new(),
             obstacles: failures.to_vec(),
             notes: Vec::new(),
+            differences: Vec::new(),
+            cloud_changes: Vec::new(),
         }
     }
 
-    pub(crate) fn refuse(&mut self, code: Code, reason: String) {
+    /// Adds an obstacle.
+    pub fn refuse(&mut self, code: Code, reason: String) {
+        self.verdict = Verdict::Refused;
         self.obstacles.push(Obstacle { code, reason });
     }
 

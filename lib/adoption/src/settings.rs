@@ -30,7 +30,7 @@ pub(crate) fn check(objects: &Objects, report: &mut Report) {
     let mut unknown = BTreeMap::new();
     for object in &objects.all {
         for (section, spec) in sections(object) {
-            let patterns = patterns(section);
+            let patterns = words(KNOWN, section);
             visit(spec, "", &mut |path, value| {
                 let is_nested = section == "control-plane" && path.starts_with("kubeadmConfigSpec.");
                 if !is_nested && !patterns.iter().any(|pattern| matches(pattern, path, value)) {
@@ -46,7 +46,7 @@ pub(crate) fn check(objects: &Objects, report: &mut Report) {
 
 /// Returns the parts of an object's spec, each with its section of the list.
 fn sections(object: &Object) -> Vec<(&'static str, &Value)> {
-    let spec = &object.whole["spec"];
+    let spec = &object.settings;
     match object.kind.get() {
         Some("Cluster") => vec![("cluster", spec)],
         Some("OpenStackCluster") => vec![("infrastructure", spec)],
@@ -61,15 +61,16 @@ fn sections(object: &Object) -> Vec<(&'static str, &Value)> {
     }
 }
 
-fn patterns(section: &str) -> Vec<&'static str> {
+/// Returns the words of one section of a list, without its comments.
+pub(crate) fn words(list: &'static str, section: &str) -> Vec<&'static str> {
     let header = format!("[{section}]");
     let lines =
-        KNOWN.lines().skip_while(|line| *line != header).skip(1).take_while(|line| !line.starts_with('['));
+        list.lines().skip_while(|line| *line != header).skip(1).take_while(|line| !line.starts_with('['));
     lines.filter_map(|line| line.split('#').next()).flat_map(str::split_whitespace).collect()
 }
 
 /// Calls `leaf` with the path and the text of each value. An empty mapping or list sets nothing.
-fn visit(value: &Value, path: &str, leaf: &mut impl FnMut(&str, &str)) {
+pub(crate) fn visit(value: &Value, path: &str, leaf: &mut impl FnMut(&str, &str)) {
     match value {
         Value::Null => {}
         Value::Array(items) => {
@@ -88,13 +89,17 @@ fn visit(value: &Value, path: &str, leaf: &mut impl FnMut(&str, &str)) {
     }
 }
 
-fn matches(pattern: &str, path: &str, value: &str) -> bool {
-    let fits = |pattern: &str, text: &str| match pattern.split_once('*') {
+/// Whether a text fits a pattern, in which one `*` stands for any text that leaves no directory.
+pub(crate) fn fits(pattern: &str, text: &str) -> bool {
+    match pattern.split_once('*') {
         Some((start, end)) => {
             text.strip_prefix(start).is_some_and(|rest| rest.ends_with(end) && !rest.contains(".."))
         }
         None => pattern == text,
-    };
+    }
+}
+
+fn matches(pattern: &str, path: &str, value: &str) -> bool {
     match pattern.split_once('=') {
         Some((paths, values)) => fits(paths, path) && fits(values, value),
         None => fits(pattern, path),

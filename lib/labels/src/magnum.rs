@@ -34,6 +34,12 @@ pub fn has_ignored_label(driver: &str, name: &str) -> bool {
     crate::find(name).is_some() && read.all(|known| known != name)
 }
 
+/// Whether one of the two drivers reads this label of ours.
+pub fn is_read_by_any(name: &str) -> bool {
+    let mut read = [OF_BOTH, OF_CAPI_HELM, OF_CLUSTER_API].into_iter().flat_map(str::split_whitespace);
+    read.any(|known| known == name)
+}
+
 /// Returns the fields of clusters and templates that have an effect here, and had none with this driver.
 pub fn ignored_fields(driver: &str) -> &'static [&'static str] {
     match driver {

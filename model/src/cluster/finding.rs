@@ -121,6 +121,8 @@ codes! {
     Ipv6SubnetDeleted = "ipv6-subnet-deleted" in "warning.ipv6", Fixed("create the subnet again");
     RestoreStopped = "restore-stopped" in "warning.restore", InText("restore a snapshot again");
     AdoptionOpen = "adoption-open" in "warning.adoption", Fixed("ask the cloud's operator");
+    MastersUnrenewed = "masters-unrenewed" in "warning.certificates", InText("replace that master");
+    AutoscalerDown = "autoscaler-down" in "warning.autoscaler", InText("look at its pod");
     CloudUnchecked = "cloud-unchecked" in "warning.cloud", Fixed("remove that cause, or ask the cloud's operator");
     EtcdUnchecked = "etcd-unchecked" in "warning.etcd", Fixed("check the masters' kubelets and etcd");
     UpdateRetried = "update-retried" in "warning.upkeep", Fixed("remove the cause, such as a webhook");

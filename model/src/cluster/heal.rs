@@ -41,7 +41,7 @@ pub const DEFAULT_DELAY_S: u64 = 300;
 /// Returns the delay before a failed node is replaced, in milliseconds of log time, or `None` if auto-healing
 /// is off.
 pub fn policy(cluster: &Cluster) -> Option<u64> {
-    if !enabled(cluster) || !cluster.permits(Need::Workers) {
+    if !is_enabled(cluster) || !cluster.permits(Need::Workers) {
         return None;
     }
     let seconds =
@@ -58,7 +58,8 @@ pub(super) fn policy_at(cluster: &Cluster, cluster_version: u32) -> Option<u64> 
     policy(cluster)
 }
 
-fn enabled(cluster: &Cluster) -> bool {
+/// Whether its labels turn auto-healing on.
+pub fn is_enabled(cluster: &Cluster) -> bool {
     let name = "auto_healing_enabled";
     match label(cluster, name).filter(|value| !value.is_empty()) {
         Some(value) => crate::defaults::boolean(&value) == Some(true),

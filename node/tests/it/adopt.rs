@@ -3,6 +3,9 @@
 
 mod controllers;
 mod handover;
+mod rehearsal;
+mod restore;
+mod staying;
 mod steps;
 
 use std::{
@@ -25,7 +28,8 @@ use testkit::backend::{
 
 use crate::{complaint, jeroboam, member::block_on};
 
-const CANARY: &str = "canary-secret";
+/// It is valid Base64, as the content of some files must be.
+const CANARY: &str = "canarysecret";
 const STACK: &str = "49dc23f5-ffc9-40c3-9d34-7be7f9e34d63";
 
 #[derive(Default)]
@@ -43,12 +47,23 @@ fn list(value: &Value) -> Vec<Value> {
 }
 
 impl State {
+    /// Returns the version in which the recording has the objects of this path's API group.
+    fn version(&self, path: &str) -> &str {
+        let kind = if path.contains("/infrastructure.") { "OpenStackCluster" } else { "Cluster" };
+        let object =
+            self.recorded["objects"].as_array().unwrap().iter().find(|object| object["kind"] == kind);
+        object.unwrap()["apiVersion"]
+            .as_str()
+            .map_or("v1beta1", |version| version.rsplit('/').next().unwrap())
+    }
+
     fn respond(&self, path: &str, query: &str) -> Option<Value> {
         let Value::Object(recorded) = &self.recorded else { return None };
         let resources = |kind: &str| list(&recorded["resources"][kind]);
         let filtered = |kind: &str| {
-            let (field, value) = query.split_once('=').unwrap();
-            Vec::from_iter(resources(kind).into_iter().filter(|resource| resource[field] == value))
+            let filters = Vec::from_iter(query.split('&').filter_map(|filter| filter.split_once('=')));
+            let fits = |resource: &Value| filters.iter().any(|(field, value)| resource[field] == *value);
+            Vec::from_iter(resources(kind).into_iter().filter(fits))
         };
         let objects = |plural: &str| {
             let is_kind = |object: &Value| {
@@ -62,17 +77,34 @@ impl State {
             ["container-infra", .., "clusters"] => json!({"clusters": [recorded["cluster"]]}),
             ["container-infra", .., "clusters", _] => recorded["cluster"].clone(),
             ["container-infra", .., "nodegroups"] => json!({"nodegroups": recorded["groups"]}),
+            ["container-infra", .., "nodegroups", uuid] => {
+                list(&recorded["groups"]).into_iter().find(|group| group["uuid"] == uuid)?
+            }
+            ["container-infra", .., "clustertemplates", _] => recorded["template"].clone(),
             ["container-infra", ..] => return None,
+            ["apis", _, version, _] if version != self.version(path) => return None,
             ["apis", _, _, plural] | ["apis", _, _, "namespaces", _, plural] => {
                 json!({"items": objects(plural)})
             }
             ["apis" | "api", .., plural, name] => {
                 objects(plural).into_iter().find(|object| object["metadata"]["name"] == name)?
             }
-            [.., plural @ ("stacks" | "ports")] => json!({plural: filtered(plural.trim_end_matches('s'))}),
             [.., "floatingips"] => json!({"floatingips": filtered("floating_ip")}),
+            [.., "listeners"] => json!({"listeners": resources("listener")}),
+            [.., "members"] => json!({"members": resources("member")}),
+            [.., "servers", "detail"] => json!({"servers": []}),
+            [.., "flavors", id] => {
+                json!({"flavor": {"id": id, "name": id, "vcpus": 2, "ram": 4096, "disk": 20}})
+            }
+            ["image", .., "images", id] => json!({"id": id, "status": "active"}),
+            [.., "os-server-groups"] => json!({"server_groups": []}),
+            [.., "loadbalancers"] => json!({"loadbalancers": []}),
+            [.., plural @ ("stacks" | "ports" | "networks" | "subnets" | "routers" | "security-groups")] => {
+                let plural = plural.replace('-', "_");
+                json!({&plural: filtered(plural.trim_end_matches('s'))})
+            }
             [.., plural, id] => {
-                let key = plural.trim_end_matches('s').replace('-', "_");
+                let key = plural.trim_start_matches("os-").trim_end_matches('s').replace('-', "_");
                 json!({
                     &key: resources(key.trim_start_matches("load")).into_iter().find(|resource| resource["id"] == id)?,
                 })
@@ -90,7 +122,8 @@ impl State {
                 })
             };
             let catalog =
-                ["container-infra", "compute", "network", "load-balancer", "orchestration"].map(service);
+                ["container-infra", "compute", "network", "load-balancer", "orchestration", "image"]
+                    .map(service);
             let owner =
                 json!({"id": "admin", "name": "admin", "domain": {"id": "default", "name": "Default"}});
             let times = ["2030", "2031"];
@@ -127,6 +160,107 @@ fn read_recording(name: &str) -> String {
     std::fs::read_to_string(testkit::checkout(&format!("lib/adoption/tests/recorded/{name}.json"))).unwrap()
 }
 
+/// Completes a recording from before the rehearsal.
+fn complete(recorded: &mut Value) {
+    if recorded["static_pods"].is_array() {
+        return;
+    }
+    let created = json!("2025-03-04T05:06:07+00:00");
+    recorded["template"] = json!({"coe": "kubernetes", "image_id": "image", "network_driver": "calico"});
+    recorded["cluster"]["cluster_template_id"] = json!(STACK);
+    for row in ["/cluster", "/groups/0", "/groups/1"] {
+        recorded.pointer_mut(row).unwrap()["created_at"] = created.clone();
+    }
+    let objects = list(&recorded["objects"]);
+    let find = |kind: &str| objects.iter().find(|object| object["kind"] == kind).unwrap();
+    let cluster = &find("Cluster")["spec"];
+    let mut configuration =
+        find("KubeadmControlPlane")["spec"]["kubeadmConfigSpec"]["clusterConfiguration"].clone();
+    let endpoint = &cluster["controlPlaneEndpoint"];
+    configuration["apiVersion"] = json!("kubeadm.k8s.io/v1beta4");
+    configuration["kind"] = json!("ClusterConfiguration");
+    configuration["clusterName"] = recorded["cluster"]["cluster_id"].clone();
+    configuration["imageRepository"] = json!("registry.k8s.io");
+    configuration["controlPlaneEndpoint"] =
+        json!(format!("{}:{}", endpoint["host"].as_str().unwrap(), endpoint["port"]));
+    let ranges = |name: &str| cluster["clusterNetwork"][name]["cidrBlocks"][0].clone();
+    configuration["networking"] = json!({"podSubnet": ranges("pods"), "serviceSubnet": ranges("services")});
+    let master = find("Machine")["status"]["nodeRef"]["name"].clone();
+    let mut pods = Vec::new();
+    for (component, section) in [
+        ("kube-apiserver", "/apiServer"),
+        ("kube-controller-manager", "/controllerManager"),
+        ("kube-scheduler", "/scheduler"),
+        ("etcd", "/etcd/local"),
+    ] {
+        let section = configuration.pointer_mut(section).unwrap();
+        let flags = section["extraArgs"].as_object().unwrap().clone();
+        let command =
+            Vec::from_iter(flags.iter().map(|(name, value)| format!("--{name}={}", value.as_str().unwrap())));
+        section["extraArgs"] =
+            flags.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
+        let mount = |volume: &Value| json!({"name": volume["name"], "path": volume["mountPath"], "host_path": volume["hostPath"]});
+        let mounts = Vec::from_iter(list(&section["extraVolumes"]).iter().map(mount));
+        pods.push(json!({"node": master, "component": component, "command": command, "mounts": mounts}));
+    }
+    recorded["configuration"] = configuration;
+    recorded["static_pods"] = pods.into();
+    let resources = &mut recorded["resources"];
+    resources["balancer"][0]["vip_address"] = json!("10.0.0.2");
+    resources["listener"] = json!([{"id": "listener"}]);
+    for (port, host) in resources["port"].as_array_mut().unwrap().iter_mut().zip(3..) {
+        port["fixed_ips"] = json!([{"ip_address": format!("10.0.0.{host}")}]);
+    }
+    let groups = objects.iter().filter_map(|object| object.pointer("/spec/template/spec/serverGroup/id"));
+    resources["server_group"] = groups.map(|id| json!({"id": id, "policy": "soft-anti-affinity"})).collect();
+}
+
+/// Returns kubeadm's ConfigMap and the static pods of a recording, by their paths.
+fn control_plane(recorded: &Value) -> Vec<(String, Value)> {
+    const SYSTEM: &str = "/api/v1/namespaces/kube-system";
+    let data = json!({"ClusterConfiguration": recorded["configuration"].to_string()});
+    let mut objects = vec![(format!("{SYSTEM}/configmaps/kubeadm-config"), json!({"data": data}))];
+    for pod in list(&recorded["static_pods"]) {
+        let mounts = list(&pod["mounts"]);
+        let volume = |mount: &Value| json!({"name": mount["name"], "hostPath": {"path": mount["host_path"]}});
+        let mount = |mount: &Value| json!({"name": mount["name"], "mountPath": mount["path"]});
+        let container =
+            json!({"command": pod["command"], "volumeMounts": Vec::from_iter(mounts.iter().map(mount))});
+        let spec = json!({"containers": [container], "volumes": Vec::from_iter(mounts.iter().map(volume))});
+        let [component, node] = ["component", "node"].map(|field| pod[field].as_str().unwrap());
+        objects.push((format!("{SYSTEM}/pods/{component}-{node}"), json!({"spec": spec})));
+    }
+    objects
+}
+
+/// Adds the parts that only the comparison with the cloud reads: the router's interface and the pool.
+fn add_parts(recorded: &mut Value, api_port: u16) {
+    let is_master =
+        |server: &Value| list(&recorded["static_pods"]).iter().any(|pod| pod["node"] == server["name"]);
+    let masters = Vec::from_iter(list(&recorded["resources"]["server"]).into_iter().filter(is_master));
+    let resources = &mut recorded["resources"];
+    let mut members = Vec::new();
+    for port in list(&resources["port"]) {
+        if masters.iter().any(|server| server["id"] == port["device_id"]) {
+            members.push(json!({"address": port["fixed_ips"][0]["ip_address"], "protocol_port": api_port}));
+        }
+    }
+    resources["member"] = members.into();
+    let addresses = json!([{"subnet_id": resources["subnet"][0]["id"]}]);
+    let interface =
+        json!({"id": "interface", "device_id": resources["router"][0]["id"], "fixed_ips": addresses});
+    resources["port"].as_array_mut().unwrap().push(interface);
+    resources["listener"][0] = json!({
+        "id": "listener",
+        "allowed_cidrs": resources["listener"][0]["allowed_cidrs"],
+        "default_pool_id": "pool",
+        "provisioning_status": "ACTIVE",
+        "protocol": "TCP",
+        "protocol_port": api_port,
+        "loadbalancers": [{"id": resources["balancer"][0]["id"]}],
+    });
+}
+
 /// Gives a recorded spec the form that an API server has.
 fn revive_spec(object: &mut Value) {
     if object["kind"] == "CustomResourceDefinition" {
@@ -137,6 +271,19 @@ fn revive_spec(object: &mut Value) {
         // Only their digests were recorded.
         let spec = object.pointer_mut(spec).and_then(Value::as_object_mut);
         spec.into_iter().for_each(|spec| spec.retain(|key, _| !key.ends_with("Commands")));
+    }
+}
+
+/// Adds the Secrets from which the masters' files come.
+fn add_file_secrets(recorded: &mut Value) {
+    let objects = recorded["objects"].as_array_mut().unwrap();
+    let masters = objects.iter().find(|object| object["kind"] == "KubeadmControlPlane").unwrap();
+    for file in list(&masters["spec"]["kubeadmConfigSpec"]["files"]) {
+        let source = &file["contentFrom"]["secret"];
+        if let Some(key) = source["key"].as_str() {
+            let data = json!({key: STANDARD.encode(CANARY)});
+            objects.push(json!({"kind": "Secret", "metadata": {"name": source["name"]}, "data": data}));
+        }
     }
 }
 
@@ -163,6 +310,11 @@ fn revive(recording: &str, api: &FakeKubernetes) -> Value {
     let port = api.listener.address().port();
     let text = text.replace(":6443", &format!(":{port}")).replace(": 6443", &format!(": {port}"));
     let mut recorded: Value = serde_json::from_str(&text).unwrap();
+    complete(&mut recorded);
+    add_parts(&mut recorded, port);
+    for (path, object) in control_plane(&recorded) {
+        api.with(|api| api.set(&path, object));
+    }
     let authority =
         CertificateAuthority::new("ca", jiff::Timestamp::now().as_millisecond().unsigned_abs()).unwrap();
     let certificate = authority.certificate_pem();
@@ -174,8 +326,9 @@ fn revive(recording: &str, api: &FakeKubernetes) -> Value {
         object["metadata"]["annotations"]["last-applied"] = json!(CANARY);
         revive_spec(object);
     }
+    add_file_secrets(&mut recorded);
     recorded["resources"]["server"][0]["OS-EXT-SRV-ATTR:user_data"] = json!(CANARY);
-    recorded["cluster"]["labels"] = json!({"grafana_admin_passwd": CANARY});
+    recorded["cluster"]["labels"]["grafana_admin_passwd"] = json!(CANARY);
     api.with(|api| {
         ["machine-1", "machine-2"].iter().for_each(|name| api.remove(&format!("/api/v1/nodes/{name}")))
     });
@@ -238,7 +391,7 @@ fn clusters_of_both_drivers_are_adoptable_by_reads_alone_and_leave_no_secret_in_
         assert!(site.state.lock().unwrap().requests.iter().all(|request| request.starts_with("GET ")));
         assert_eq!(
             BTreeSet::from_iter(site.cluster.received().iter().map(|request| request.verb)),
-            ["api.list"].into()
+            ["api.list", "api.show"].into()
         );
         let evidence = std::fs::read_to_string(site.directory.path().join("evidence.json")).unwrap();
         assert!(
@@ -288,11 +441,15 @@ fn a_heat_cluster_needs_no_management_cluster_and_any_other_does() {
     let set_stack = |stacks: Value| {
         let recorded = &mut site.state.lock().unwrap().recorded;
         recorded["cluster"]["cluster_id"] = json!(STACK);
+        recorded["cluster"]["status"] =
+            stacks[0]["stack_status"].as_str().unwrap_or("CREATE_COMPLETE").into();
         recorded["resources"]["stack"] = stacks;
     };
     for (stacks, verdict, code) in [
         (json!([{"id": STACK, "stack_status": "UPDATE_COMPLETE"}]), "hold_only", Value::Null),
-        (json!([{"id": STACK, "stack_status": "UPDATE_FAILED"}]), "refused", json!("busy")),
+        (json!([{"id": STACK, "stack_status": "UPDATE_FAILED"}]), "hold_only", Value::Null),
+        (json!([{"id": STACK, "stack_status": "UPDATE_IN_PROGRESS"}]), "refused", json!("busy")),
+        (json!([{"id": STACK, "stack_status": "DELETE_FAILED"}]), "refused", json!("busy")),
         (json!([]), "refused", json!("driver")),
     ] {
         set_stack(stacks);

@@ -29,8 +29,14 @@ use crate::{
     resource::{
         import::{self, Timestamps},
         nodegroup::node_metadata,
+        template::read_spec as read_template,
     },
-    rest::{call::Call, decode::Fields, dry_run, reply::Reply},
+    rest::{
+        call::Call,
+        decode::{self, Fields},
+        dry_run,
+        reply::Reply,
+    },
 };
 
 /// The only driver that adopts clusters.
@@ -43,8 +49,8 @@ const DESCRIPTION_MAX: usize = 900 << 10;
 struct Request {
     cluster: Cluster,
     groups: Vec<NodeGroup>,
-    /// The labels that describe the running cluster, whatever its own say.
-    observed_labels: Labels,
+    /// The labels that describe the running cluster, whatever its own say. The command of 0.3.0 sends none.
+    observed_labels: Option<Labels>,
     ca_certificate: String,
     ca_key: String,
     description: String,
@@ -113,6 +119,18 @@ fn read_spec(fields: &mut Fields) -> ClusterSpec {
     }
 }
 
+/// The default groups take their image and flavors from the cluster. A stack has none.
+fn resolved(groups: &[NodeGroup]) -> Option<ResolvedIds> {
+    let group = |name: &str| groups.iter().find(|group| group.name == name);
+    let masters = group(DEFAULT_MASTER).filter(|masters| masters.resolved_image.is_some())?;
+    Some(ResolvedIds {
+        image: masters.resolved_image.clone(),
+        flavor: group(DEFAULT_WORKER).and_then(|workers| workers.resolved_flavor.clone()),
+        master_flavor: masters.resolved_flavor.clone(),
+        ..ResolvedIds::default()
+    })
+}
+
 fn read(fields: &mut Fields) -> Request {
     let Timestamps { created_ms, updated_ms } = Timestamps::read(fields);
     let adoption = Adoption {
@@ -128,7 +146,7 @@ fn read(fields: &mut Fields) -> Request {
     } else {
         Status::UpdateComplete
     };
-    let cluster = Cluster {
+    let mut cluster = Cluster {
         id: uuid(fields, "uuid").into(),
         project_id: fields.required("project_id"),
         user_id: fields.optional_text("user_id").unwrap_or_default(),
@@ -149,10 +167,11 @@ fn read(fields: &mut Fields) -> Request {
     for (group, serial) in additional.zip(1..) {
         group.former_serial = Some(serial);
     }
+    cluster.resolved = resolved(&groups).map(Box::new);
     Request {
         cluster,
         groups,
-        observed_labels: fields.dictionary("observed_labels").or(Default::default()),
+        observed_labels: fields.dictionary("observed_labels").some(),
         ca_certificate: fields.required_within("ca_certificate", PEM_MAX),
         ca_key: fields.required_within("ca_key", PEM_MAX),
         description: fields.required_within("description", DESCRIPTION_MAX),
@@ -162,6 +181,52 @@ fn read(fields: &mut Fields) -> Request {
 /// Declares the request body for the OpenAPI document.
 pub(crate) fn declare_fields(fields: &mut Fields) {
     read(fields);
+}
+
+/// The records that an import would store.
+pub struct ImportPreview {
+    cluster: Cluster,
+    template: TemplateSpec,
+    groups: Vec<NodeGroup>,
+    /// The request's description of the cluster, for its driver. It has the cluster's keys.
+    pub description: String,
+}
+
+impl std::fmt::Debug for ImportPreview {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ImportPreview").finish_non_exhaustive()
+    }
+}
+
+impl ImportPreview {
+    /// Reads the body of a request, and the cluster's template as an API shows it. It needs no member.
+    ///
+    /// # Errors
+    /// Fails with the reason for which the members would refuse the body.
+    pub fn read(body: &str, template: &str) -> Result<Self, String> {
+        let mut fields = decode::object(body.as_bytes()).map_err(Error::into_message)?;
+        let Request { mut cluster, groups, observed_labels, description, .. } = read(&mut fields);
+        fields.finish().map_err(Error::into_message)?;
+        // The import of the template reports its own errors.
+        let template = read_template(&mut decode::object(template.as_bytes()).map_err(Error::into_message)?);
+        check_template(&template).map_err(Error::into_message)?;
+        if keep_behaviour(&mut cluster, &template, &groups, observed_labels) {
+            cluster.wanted.label_version = model::VERSION;
+        }
+        Ok(Self { cluster, template, groups, description })
+    }
+
+    /// Returns them as a driver takes them.
+    pub fn records(&self) -> Records<'_> {
+        Records { cluster: &self.cluster, template: &self.template, groups: &self.groups }
+    }
+}
+
+fn check_template(template: &TemplateSpec) -> Result<(), Error> {
+    if template.coe != COE || template.tls_disabled {
+        return Err(Error::invalid("only Kubernetes clusters with TLS can be adopted"));
+    }
+    Ok(())
 }
 
 /// Handles the request.
@@ -183,18 +248,28 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, E
     Reply::json(&AdoptionResponse::of(call, &*view, id)?)
 }
 
+/// The old drivers take a default in place of many values that we refuse. The command's rehearsal shows whether
+/// new nodes are right without such a label.
+fn is_invalid(name: &str, value: &str) -> bool {
+    let alone = Labels::from([(name.to_owned(), value.to_owned())]);
+    labels::find(name).is_some_and(|label| label.text(&alone).is_err())
+}
+
 /// Records which settings the old driver has ignored, and which were in effect without a label. Returns whether
 /// a label in effect would be dormant at label version 0.
 fn keep_behaviour(
     cluster: &mut Cluster,
     template: &TemplateSpec,
     groups: &[NodeGroup],
-    observed: Labels,
+    observed: Option<Labels>,
 ) -> bool {
     let Some(adoption) = &mut cluster.adoption else { return false };
+    let is_observed = observed.is_some();
+    let observed = observed.unwrap_or_default();
     let source = &adoption.source;
     let is_ignored = |name: &str, value: &str| {
-        magnum::has_ignored_label(source, name) || observed.get(name).is_some_and(|real| real != value)
+        let differs = observed.get(name).is_some_and(|real| real != value);
+        differs || magnum::has_ignored_label(source, name) || (is_observed && is_invalid(name, value))
     };
     let ignored =
         Ignored::collect(&cluster.wanted, template, groups, is_ignored, magnum::ignored_fields(source));
@@ -205,7 +280,8 @@ fn keep_behaviour(
             adoption.implied_labels.insert(name, value);
         }
     }
-    adoption.ignored = (!ignored.is_empty()).then_some(ignored);
+    // The field makes the import wait for the cluster version whose members keep all of its ledger.
+    adoption.ignored = (is_observed || !ignored.is_empty()).then_some(ignored);
     let mut effective = cluster.wanted.clone();
     adoption.substitute(&mut effective, &mut template.clone(), &mut []);
     labels::adopts_newer(&Labels::new(), &effective.labels)
@@ -227,26 +303,13 @@ fn compose(call: &Call<'_>, view: &dyn View, request: Request) -> Result<Cluster
         ))
     };
     let template = template::query::by_id(view, cluster.template_id)?.ok_or_else(missing)?.spec;
-    if template.coe != COE || template.tls_disabled {
-        return Err(Error::invalid("only Kubernetes clusters with TLS can be adopted"));
-    }
+    check_template(&template)?;
     let unusable = || {
         Error::invalid(format!("an adoption needs the driver {DRIVER}, which is not enabled on any member"))
     };
     let driver = driver::usable(view, &call.app.settings)?
         .find(|driver| driver.name() == DRIVER)
         .ok_or_else(unusable)?;
-    let group = |name: &str| groups.iter().find(|group| group.name == name).cloned().unwrap_or_default();
-    let masters = group(DEFAULT_MASTER);
-    let workers = group(DEFAULT_WORKER);
-    if masters.resolved_image.is_some() {
-        cluster.resolved = Some(Box::new(ResolvedIds {
-            image: masters.resolved_image,
-            flavor: workers.resolved_flavor,
-            master_flavor: masters.resolved_flavor,
-            ..ResolvedIds::default()
-        }));
-    }
     if keep_behaviour(&mut cluster, &template, &groups, observed_labels) {
         cluster.wanted.label_version = driver::spec_version(call, view, DRIVER)?;
     }

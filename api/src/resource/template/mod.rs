@@ -10,3 +10,8 @@ pub(crate) mod operations;
 pub(crate) fn declare_fields(fields: &mut crate::rest::decode::Fields) {
     common::read_create(fields);
 }
+
+/// Reads the fields of a template that another resource depends on.
+pub(crate) fn read_spec(fields: &mut crate::rest::decode::Fields) -> model::template::TemplateSpec {
+    common::read(fields)
+}

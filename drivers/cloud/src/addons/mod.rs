@@ -16,6 +16,7 @@
 //!
 //! The script ignores lines that it does not know. Only `rollout` reads the last one.
 
+pub mod autoscaler;
 mod catalog;
 mod labels;
 mod rollout;
@@ -261,7 +262,9 @@ impl Catalog {
         let mut catalog = self.clone();
         let mut desired = desired.clone();
         catalog.addons.retain(|_, addon| addon.label.as_deref() == Some(AUTO_SCALING));
-        desired.spec.labels.retain(|name, _| !is_foreign(name));
+        // The registry's label is also that of other add-ons.
+        let is_own = |name: &str| catalog.addons.values().flat_map(Addon::labels).any(|own| own == name);
+        desired.spec.labels.retain(|name, _| !is_foreign(name) || is_own(name));
         desired.spec.enabled_by_default.clear();
         desired.template.network_driver = None;
         Ok(Plan { own_network: true, ..catalog.plan(&desired, settings, pod_cidr, &[])? })

@@ -52,18 +52,18 @@ pub enum Occasion<'a> {
 }
 
 /// The fields of an `addon` line that the rules read or replace.
-struct Release<'a> {
+pub(super) struct Release<'a> {
     name: &'a str,
     /// The line up to and including the chart.
     head: String,
     chart: &'a str,
     version: &'a str,
-    values: &'a str,
+    pub(super) values: &'a str,
 }
 
 impl<'a> Release<'a> {
     /// Returns `None` for other lines, and for an add-on that is unavailable.
-    fn parse(line: &'a str) -> Option<Self> {
+    pub(super) fn parse(line: &'a str) -> Option<Self> {
         let fields = Vec::from_iter(line.splitn(9, ' '));
         let ["addon", name, _, _, _, _, chart, version, values] = fields[..] else { return None };
         let head = fields[..7].join(" ");

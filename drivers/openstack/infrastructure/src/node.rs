@@ -2,6 +2,8 @@
 //!
 //! Ledgers store a [`Node`], so a new field needs a default for the stored ones, as an `Option` has.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -47,6 +49,9 @@ pub struct Node {
     /// Its ports on the user's other networks; at most four.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub extra_ports: Vec<ExtraPort>,
+    /// For Nova's scheduler, beside its server group.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hints: BTreeMap<String, Value>,
 }
 
 /// A port beside that on the nodes' network.

@@ -195,8 +195,8 @@ impl<'a> Reconciler<'a> {
         Inspection { repairs: results, ..Inspection::of(spec, ledger, &observation, now_ms) }
     }
 
-    /// Describes each difference between the cloud and `spec` that a pass would act on or report. It changes
-    /// nothing.
+    /// Describes each difference between the cloud and `spec` that a pass or a repair would act on or report.
+    /// It changes nothing.
     pub async fn differences(&self, spec: &Spec, ledger: &Ledger, now_ms: u64) -> Vec<String> {
         let observation = self.client.observe(Some(spec), ledger, BTreeMap::new(), false).await;
         let report = match plan(self.client.cluster, Some(spec), ledger, &observation, now_ms) {
@@ -206,11 +206,16 @@ impl<'a> Reconciler<'a> {
         if !report.problems.is_empty() {
             return report.problems.iter().map(ToString::to_string).collect();
         }
-        report
-            .pending
-            .iter()
-            .map(|role| format!("the {role} is missing, busy or in need of repair"))
-            .collect()
+        let mut differences = BTreeMap::new();
+        for role in &report.pending {
+            differences.insert(role, format!("the {role} is missing, busy or in need of repair"));
+        }
+        let (repairs, _) = plan_repairs(spec, ledger, &observation, now_ms, true);
+        for Call { serial, action } in repairs {
+            let Some(Entry { role, id: Some(id), .. }) = ledger.entry(serial) else { continue };
+            differences.insert(role, format!("the {role} ({id}) would {}", action.effect()));
+        }
+        differences.into_values().collect()
     }
 
     /// Reads the cloud anew, and asks the gate whether masters may be given up.

@@ -43,7 +43,8 @@ pub(crate) async fn add_condition(
     condition: &mut Condition,
 ) -> Result<(), Error> {
     let Some(stage) = stage::of(desired).filter(|stage| *stage != Stage::Committed) else { return Ok(()) };
-    condition.findings.insert("warning.adoption".to_owned(), stage.limits().to_owned());
+    let of_masters = if stage.permits(Need::Workers) { ", and no master is healed or renewed" } else { "" };
+    condition.findings.insert("warning.adoption".to_owned(), format!("{}{of_masters}", stage.limits()));
     if !stage.permits(Need::Workers) {
         condition.is_frozen = true;
         condition.is_due = false;

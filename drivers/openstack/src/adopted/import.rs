@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use crate::{
     base::MAX_NODES,
-    definitions::{api_server, checks, inherited, machines, spec},
+    definitions::{api_server, checks, inherited, inherited_group, machines, spec},
     records::{
         config::{Config, Inherited, Proxies},
         describe, groups,
@@ -34,11 +34,15 @@ fn invalid(reason: impl std::fmt::Display) -> Error {
     Error::Refused(format!("the description of the cluster is invalid: {reason}"))
 }
 
-pub(crate) fn records(desired: &DesiredCluster, description: &str) -> Result<Adopted, Error> {
+pub(super) fn parse(description: &str) -> Result<Description, Error> {
     // The parser's own message may quote a key.
-    let description = serde_json::from_str(description).map_err(|error| {
+    serde_json::from_str(description).map_err(|error| {
         invalid(format_args!("it cannot be read at column {}; use this release's command", error.column()))
-    })?;
+    })
+}
+
+pub(crate) fn records(desired: &DesiredCluster, description: &str) -> Result<Adopted, Error> {
+    let description = parse(description)?;
     let is_stack = desired.adoption.as_ref().is_some_and(|adoption| adoption.is_stack());
     let (state, keys) = match description {
         Description::Stack(stack) if is_stack && !stack.ids.is_empty() => {
@@ -83,7 +87,7 @@ fn keys(secrets: &Secrets) -> Result<BTreeMap<&'static str, String>, Error> {
     ]))
 }
 
-fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Error> {
+pub(super) fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Error> {
     checks::check(desired, groups::master_count(desired))?;
     let mut state = State::default();
     let mut config = config(desired, servers)?;
@@ -98,6 +102,9 @@ fn of_servers(desired: &DesiredCluster, servers: &Servers) -> Result<State, Erro
         if let Some(description::ServerGroup { id, policy }) = &found.server_group {
             resources.insert(Role::ServerGroup(prefix.clone()), id.clone());
             inherited.server_groups.insert(prefix.clone(), policy.clone());
+        }
+        if let Some(hardware) = found.hardware.clone() {
+            inherited.groups.insert(prefix.clone(), inherited_group::record(desired, group, hardware)?);
         }
         inherited.node_labels.insert(group.name.clone(), found.node_labels.clone());
         state.head.next_index.insert(prefix.clone(), found.nodes.len() as u64);
@@ -251,7 +258,7 @@ fn machine(
     found: &description::NodeGroup,
     node: &description::Node,
 ) -> Result<Machine, Error> {
-    let draft = machines::draft(&[], desired, group, groups::image_of(desired, group))?;
+    let draft = machines::draft(None, desired, group, groups::image_of(desired, group))?;
     let node = Node {
         name: node.name.clone(),
         zone: node.zone.clone(),

@@ -84,12 +84,12 @@ impl Configuration<'_> {
     /// Like [`Self::init`], for the configuration that masters share. It lacks the names in this one's
     /// certificate.
     pub(super) fn shared(&self) -> Result<String, Error> {
-        self.init_with(self.cluster_document(None))
+        self.init_with(self.shared_cluster())
     }
 
     /// Makes kubeadm pull an image of etcd that has `etcdutl`.
     pub(crate) fn restore(&self) -> Result<String, Error> {
-        let mut cluster = self.cluster_document(None);
+        let mut cluster = self.shared_cluster();
         cluster["etcd"] = json!({"local": {"imageTag": restorable::TAG}});
         Ok(documents(&[self.init_document()?, cluster, self.kubelet_document()]))
     }
@@ -116,6 +116,11 @@ impl Configuration<'_> {
             init["timeouts"] = json!({"kubernetesAPICall": "4m"});
         }
         Ok(init)
+    }
+
+    /// Returns the `ClusterConfiguration` that masters share.
+    pub(crate) fn shared_cluster(&self) -> Value {
+        self.cluster_document(None)
     }
 
     fn cluster_document(&self, certificate_names: Option<Vec<&str>>) -> Value {
@@ -213,7 +218,8 @@ impl Configuration<'_> {
         }
     }
 
-    fn kubelet_arguments(&self) -> Result<Value, Error> {
+    /// Returns the kubelet's flags.
+    pub(crate) fn kubelet_flags(&self) -> Result<Vec<Flag>, Error> {
         let slot = self.slot;
         let Registration { mut labels, taints } = self.registration()?;
         // Without a cloud controller, nothing else tells the scheduler.
@@ -242,12 +248,14 @@ impl Configuration<'_> {
         {
             flags.push(reservation.flag());
         }
-        Ok(arguments(&flags, &own))
+        own.retain(|(_, value)| !value.is_empty());
+        flags.extend(own.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())));
+        Ok(flags)
     }
 
     /// Returns the part that `InitConfiguration` and `JoinConfiguration` have in common.
     fn node(&self, kind: &str) -> Result<Value, Error> {
-        let kubelet_arguments = self.kubelet_arguments()?;
+        let kubelet_arguments = arguments(&self.kubelet_flags()?, &[]);
         let registration = json!({
             "name": self.slot.name(),
             "criSocket": "unix:///run/containerd/containerd.sock",

@@ -51,11 +51,15 @@ pub(crate) async fn render(
     ];
     let needs_keys = slot.is_master() || config.inherited.is_some();
     let mut keys = if needs_keys { keys::read(desired).await? } else { BTreeMap::new() };
+    let inherited_policy = inherited::audit_policy(&keys);
     if config.inherited.is_some() {
         files.push(NodeFile::new("inherited", inherited::take_files(&mut keys, slot.is_master())));
     }
     if slot.is_master() {
         files.extend(master_files(state, &kubeadm, &keys, &endpoint)?);
+        if let Some(policy) = api_server::audit_policy(&config.api_server) {
+            files.push(NodeFile::new(AUDIT_POLICY, inherited_policy.unwrap_or(policy)));
+        }
     }
     let of_kubelet = node_certificates::of_kubelet(&authority, slot, store.wall_ms())?;
     files.extend(node_certificates::credentials(&authority, slot, store.wall_ms())?);
@@ -74,7 +78,7 @@ pub(crate) async fn render(
     assemble(functions, &values, &files, "up")
 }
 
-pub(super) fn kubeadm_of<'a>(
+pub(crate) fn kubeadm_of<'a>(
     desired: &'a DesiredCluster,
     state: &'a State,
     slot: &'a Slot,
@@ -168,9 +172,6 @@ fn master_files(
         files.push(NodeFile::new("encryption.yaml", encryption));
     }
     files.push(NodeFile::new("addons", config.addon_manifest(version)));
-    if let Some(policy) = api_server::audit_policy(&config.api_server) {
-        files.push(NodeFile::new(AUDIT_POLICY, policy));
-    }
     files.push(NodeFile::new("init.yaml", kubeadm.init()?));
     files.push(NodeFile::new("shared.yaml", kubeadm.shared()?));
     if let Some(template) = keepalived::configuration(config, slot, endpoint) {

@@ -4,10 +4,11 @@
 use drivers_cloud::resources;
 use drivers_core::{DesiredCluster, Error};
 use labels::SSH_ALLOWED_CIDRS;
+use model::cluster::adoption::Need;
 
 use super::control_plane;
 use crate::{
-    base::settings::Settings,
+    base::{settings::Settings, stage},
     records::config::{Config, RangeChange},
 };
 
@@ -51,13 +52,17 @@ fn of_user(sources: &[String]) -> Vec<String> {
     sources[..sources.len().saturating_sub(1)].to_vec()
 }
 
-/// Takes the API's ranges from the labels and the settings.
+/// Takes the API's ranges from the labels and the settings. Until an adoption is committed, its listener stays
+/// as Cluster API has left it.
 pub(crate) fn follow_ranges(
     config: &mut Config,
     settings: &Settings,
     desired: &DesiredCluster,
     operation: Option<&str>,
 ) -> Result<(), Error> {
+    if !stage::permits(desired, Need::Whole) {
+        return Ok(());
+    }
     let sources = api_sources(settings, desired)?;
     let former = std::mem::replace(&mut config.api_sources, sources);
     if let Some(balancer) = &mut config.balancer

@@ -39,7 +39,7 @@ pub(crate) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error>
             is_default: true,
             ..NodeGroup::default()
         };
-        machines::draft(&[], desired, &group, "")?;
+        machines::draft(None, desired, &group, "")?;
     }
     let options = Options::of(desired)?;
     dual_stack::check(desired, &options)?;
@@ -49,7 +49,7 @@ pub(crate) fn check(desired: &DesiredCluster, masters: u32) -> Result<(), Error>
 
 /// Runs the checks of a node group that need no cloud.
 pub(crate) fn check_group(desired: &DesiredCluster, group: &NodeGroup) -> Result<(), Error> {
-    machines::draft(&[], desired, group, "")?;
+    machines::draft(None, desired, group, "")?;
     check_labels(desired.subject(), &group.labels, Setting::Group)
 }
 

@@ -71,6 +71,10 @@ pub(crate) fn extend_cluster(inherited: &Inherited, cluster: &mut Value, has_own
     drop_removed_flags(&mut old, version);
     copy_text(&old, cluster, &["clusterName"]);
     copy_text(&old, cluster, &["networking", "dnsDomain"]);
+    // A pod network that replaces kube-proxy must not get it back.
+    if old["proxy"]["disabled"] == true {
+        cluster["proxy"] = old["proxy"].clone();
+    }
     if !has_own_registry {
         copy_text(&old, cluster, &["imageRepository"]);
     }
@@ -143,6 +147,13 @@ pub(crate) fn file_list(files: &[File]) -> Result<String, Error> {
         lines.push_str(&format!("{mode:o} {path} {base64}\n"));
     }
     Ok(lines)
+}
+
+/// Returns the audit policy of the old masters, given the entries of the provisioner's secret.
+pub(crate) fn audit_policy(keys: &BTreeMap<String, String>) -> Option<String> {
+    let place = format!(" {} ", File::AUDIT_POLICY);
+    let (_, base64) = keys.get(MASTER_FILES)?.lines().find_map(|line| line.split_once(&place))?;
+    String::from_utf8(STANDARD.decode(base64).ok()?).ok()
 }
 
 /// Turns the entries of the provisioner's secret into the file `inherited` of one node. An empty text is not

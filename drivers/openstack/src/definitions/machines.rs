@@ -10,7 +10,9 @@ use labels::Labels;
 use model::nodegroup::{DEFAULT_MASTER, NodeGroup};
 use openstack_client::{Session, glance, nova};
 
-use super::{control_plane, definition, kubelet_tls, networks, safe_default::RESERVATION, zones};
+use super::{
+    control_plane, definition, inherited_group, kubelet_tls, networks, safe_default::RESERVATION, zones,
+};
 use crate::{
     base::errors::{failed, only},
     records::{config::Config, groups, slot::Machine},
@@ -54,7 +56,7 @@ pub(crate) async fn machine(
     group: &NodeGroup,
     image: &str,
 ) -> Result<Machine, Error> {
-    let mut machine = draft(&config.volume_zones, desired, group, image)?;
+    let mut machine = draft(Some(config), desired, group, image)?;
     let ident = groups::flavor_of(desired, group);
     let (flavor, images) = tokio::join!(nova::any_flavor(session, ident), glance::images(session, image));
     let Some(flavor) = flavor.map_err(failed("the flavor"))? else {
@@ -78,9 +80,9 @@ pub(crate) async fn machine(
 }
 
 /// Like [`machine`], without the cloud: the flavor has no size, and it, the image and the networks may be
-/// names.
+/// names. A new cluster has no `config` yet.
 pub(crate) fn draft(
-    volume_zones: &[String],
+    config: Option<&Config>,
     desired: &DesiredCluster,
     group: &NodeGroup,
     image: &str,
@@ -101,7 +103,8 @@ pub(crate) fn draft(
     let placement = Placement::of(labels, is_master && group.node_count > 1)?;
     let is_spread = !zones::of(desired, group)?.is_empty();
     let zone = if is_spread { None } else { placement.zone.map(str::to_owned) };
-    let volume_zone = zone.clone().filter(|zone| volume_zones.contains(zone));
+    let volume_zone =
+        zone.clone().filter(|zone| config.is_some_and(|config| config.volume_zones.contains(zone)));
     let boot_volume = placement.boot_volume_size.map(|size| Volume {
         size_gb: size.into(),
         volume_type: placement.boot_volume_type.map(str::to_owned),
@@ -133,6 +136,8 @@ pub(crate) fn draft(
         has_signed_kubelet: kubelet_tls::is_certain(desired),
         reserves_resources: RESERVATION.is_on(desired)?,
         is_inherited: false,
+        pins_boot_volume: false,
+        pins_data_volume: false,
         control_plane: None,
         definition: Some(definition::of(desired, group)),
         registration: None,
@@ -142,6 +147,9 @@ pub(crate) fn draft(
         machine.control_plane = control_plane::of(desired)?;
     } else {
         machine.registration = Some(groups::registration(group)?);
+    }
+    if let Some(config) = config {
+        inherited_group::apply(config, desired, group, &mut machine)?;
     }
     Ok(machine)
 }

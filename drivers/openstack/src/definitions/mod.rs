@@ -12,6 +12,7 @@ pub(crate) mod control_plane;
 pub(crate) mod definition;
 pub(crate) mod dual_stack;
 pub(crate) mod inherited;
+pub(crate) mod inherited_group;
 pub(crate) mod kubelet_tls;
 pub(crate) mod machines;
 pub(crate) mod networks;

@@ -6,6 +6,7 @@
 pub(crate) mod admission;
 pub(crate) mod adopted_nodes;
 pub(crate) mod api;
+pub(crate) mod autoscaler;
 pub(crate) mod control;
 pub(crate) mod members;
 pub(crate) mod objects;

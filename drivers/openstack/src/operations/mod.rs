@@ -10,7 +10,7 @@ pub(crate) mod edit;
 pub(crate) mod restored;
 pub(crate) mod room;
 pub(crate) mod verdict;
-mod workers;
+pub(crate) mod workers;
 
 use std::time::Duration;
 

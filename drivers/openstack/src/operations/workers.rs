@@ -143,7 +143,7 @@ async fn fill(
 }
 
 /// Stores for the autoscaler what a new node of each group would be.
-async fn record_shapes(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
+pub(crate) async fn record_shapes(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
     let desired = owned.desired;
     let mut stored = std::mem::take(&mut owned.state.head.shapes);
     for group in desired.groups.iter().filter(|group| is_of_workers(group) && !group.leaves()) {
@@ -166,7 +166,9 @@ async fn find_shape(
     let desired = owned.desired;
     let wanted = Some(definition::of(desired, group));
     let newest = owned.state.of_group(&groups::prefix(group)).last().map(|slot| shape_of(&slot.machine));
-    if let Some(known) = stored.into_iter().chain(newest).find(|shape| shape.definition == wanted) {
+    // The flavor of a node of Cluster API was recorded without its size.
+    let fits = |shape: &Shape| shape.definition == wanted && shape.flavor.cores > 0;
+    if let Some(known) = stored.into_iter().chain(newest).find(fits) {
         return Ok(Some(known));
     }
     let image = groups::image_of(desired, group);

@@ -63,6 +63,10 @@ async fn set_ranges(owned: &OwnedCluster<'_>, config: &Config) -> Result<bool, o
     }
     if !wanted.is_empty() {
         wanted.insert(normalized(&owned.settings.cloud.api_cidr));
+        // A listener that was created again has only the labels' ranges and the subnet.
+        if config.range_change.is_none() {
+            wanted.extend(router_ranges(owned, config).await?.unwrap_or_default());
+        }
     }
     let has_failed = config.range_change.is_some() && listener.provisioning_status == "ERROR";
     if wanted == present && !has_failed {

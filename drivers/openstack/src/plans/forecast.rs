@@ -120,7 +120,7 @@ impl<'a> Forecast<'a> {
 
     /// Defines a group's new nodes. Without the cloud, only another node can tell the size of their flavor.
     fn draft(&self, group: &NodeGroup) -> Result<Machine, Error> {
-        let mut machine = machines::draft(&[], self.desired, group, "")?;
+        let mut machine = machines::draft(self.state.config.as_ref(), self.desired, group, "")?;
         let mut flavors = self.state.slots.values().map(|slot| &slot.machine.node.flavor);
         if let Some(known) = flavors.find(|known| known.id == machine.node.flavor.id) {
             machine.node.flavor = known.clone();

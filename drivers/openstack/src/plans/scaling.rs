@@ -11,13 +11,13 @@ use drivers_core::Error;
 use model::{
     cluster::ClusterSpec,
     ledger::LedgerRow,
-    nodegroup::{NodeGroup, ROLE_WORKER},
+    nodegroup::{NodeGroup, ROLE_MASTER, ROLE_WORKER},
     operation::Machine,
 };
 
 use crate::{
     base::MAX_NODES,
-    definitions::reservation::Reservation,
+    definitions::{inherited_group, reservation::Reservation},
     records::{
         groups,
         head::Shape,
@@ -30,7 +30,7 @@ use crate::{
 const MAX_PODS: u64 = 110;
 const EVICTION_THRESHOLD_MB: u64 = 100;
 
-/// A node group of the role `worker` that has a maximum size.
+/// A node group that the autoscaler resizes.
 #[derive(Clone, Debug)]
 pub struct Group {
     /// The stored group.
@@ -96,6 +96,14 @@ pub fn is_enabled(cluster: &ClusterSpec) -> bool {
     labels::AUTO_SCALING_ENABLED.is_on(&cluster.labels)
 }
 
+/// Whether the autoscaler resizes this group. Magnum's drivers did so whatever its role.
+pub(crate) fn includes(state: &State, group: &NodeGroup) -> bool {
+    let is_inherited =
+        state.config.as_ref().and_then(|config| inherited_group::find(config, group)).is_some();
+    let has_role = group.role == ROLE_WORKER || (is_inherited && group.role != ROLE_MASTER);
+    has_role && group.max_node_count.is_some_and(|max| max > 0) && !group.leaves()
+}
+
 /// Describes the groups that are autoscaled. `leaving` are the nodes that open operations remove.
 ///
 /// # Errors
@@ -105,11 +113,11 @@ pub fn groups(groups: &[NodeGroup], rows: &[LedgerRow], leaving: &[Machine]) -> 
     state.synchronize();
     let leaving = Vec::from_iter(leaving.iter().map(|machine| machine.external_id.clone()));
     let mut scaled = Vec::new();
-    for group in groups {
-        let has_maximum = group.max_node_count.is_some_and(|max| max > 0);
-        if group.role != ROLE_WORKER || !has_maximum || group.leaves() {
-            continue;
-        }
+    for group in groups.iter().filter(|group| includes(&state, group)) {
+        let group = &match &state.config {
+            Some(config) => inherited_group::as_registered(config, group),
+            None => group.clone(),
+        };
         let shape = state.head.shapes.get(&groups::prefix(group));
         scaled.push(Group {
             spec: group.clone(),
@@ -162,12 +170,16 @@ fn template(state: &State, group: &NodeGroup, shape: &Shape) -> Template {
     // fit.
     let usable_mb = shape.flavor.ram_mb - shape.flavor.ram_mb / 20;
     let reserved = reservation(state, shape).unwrap_or_default();
+    let mut labels = template_labels(group, shape);
+    if let Some(inherited) = state.config.as_ref().and_then(|config| config.inherited.as_ref()) {
+        labels.extend(inherited.node_labels.get(&group.name).cloned().unwrap_or_default());
+    }
     Template {
         millicores: shape.flavor.cores.saturating_mul(1000).saturating_sub(reserved.millicores),
         memory_mb: usable_mb.saturating_sub(EVICTION_THRESHOLD_MB + reserved.memory_mb),
         pods: max_pods(state),
         resources: shape.resources.clone(),
-        labels: template_labels(group, shape),
+        labels,
     }
 }
 

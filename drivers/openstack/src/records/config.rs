@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use adoption::description::Kubeadm;
+use adoption::description::{Hardware, Kubeadm};
 use drivers_cloud::{addons::Plan, kubeadm::Options};
 use infrastructure::spec::{Balancer, Ipv6Subnet, Network};
-use labels::Flag;
+use labels::{Flag, Labels};
 use model::template::TemplateSpec;
 use serde::{Deserialize, Serialize};
+
+use super::slot::Registration;
 
 /// The settings of the cluster as a whole. The API's ranges, and the fields from `proxies` on, follow its
 /// labels and its template; the others are fixed.
@@ -177,4 +179,17 @@ pub(crate) struct Inherited {
     /// The policies of the server groups, by the prefix of their nodes. One that is empty stays, because
     /// Cluster API would need it again.
     pub server_groups: BTreeMap<String, String>,
+    /// By the prefix of their nodes. A cluster that 0.3.0 has adopted has none.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub groups: BTreeMap<String, InheritedGroup>,
+}
+
+/// A node group at its adoption: how its nodes really were, and what its record said.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct InheritedGroup {
+    pub hardware: Hardware,
+    /// The labels and fields that would define that hardware.
+    pub settings: Labels,
+    /// The node labels and taints of its record, which neither driver has applied.
+    pub registration: Registration,
 }

@@ -285,4 +285,7 @@ pub(crate) struct Origin {
     /// The stacks whose deletion the current operation has requested.
     #[serde(default)]
     pub deleting: Vec<String>,
+    /// The stage of the adoption in the last round of upkeep. Each new one needs a round at once.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept_up_in: Option<String>,
 }

@@ -52,6 +52,12 @@ pub(crate) struct Machine {
     /// Whether Cluster API has booted it, so that it runs none of our services.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_inherited: bool,
+    /// Whether its boot volume keeps its own zone, wherever the server is.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pins_boot_volume: bool,
+    /// The same for its data volume.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pins_data_volume: bool,
 }
 
 impl Machine {
@@ -71,7 +77,9 @@ impl Machine {
     /// Puts it into `zone`, and its volumes too if Cinder has a zone of that name.
     pub(crate) fn in_zone(mut self, zone: &str, volume_zones: &[String]) -> Self {
         let volume_zone = volume_zones.iter().find(|known| *known == zone);
-        for volume in [&mut self.node.boot_volume, &mut self.node.data_volume].into_iter().flatten() {
+        let boot_volume = self.node.boot_volume.as_mut().filter(|_| !self.pins_boot_volume);
+        let data_volume = self.node.data_volume.as_mut().filter(|_| !self.pins_data_volume);
+        for volume in boot_volume.into_iter().chain(data_volume) {
             volume.zone = volume_zone.cloned();
         }
         self.node.zone = Some(zone.to_owned());
@@ -97,7 +105,7 @@ impl Machine {
 }
 
 /// The labels and taints of a worker's Node, as values of the kubelet's flags. They are stored as an array.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "[String; 2]", into = "[String; 2]")]
 pub(crate) struct Registration {
     pub labels: String,

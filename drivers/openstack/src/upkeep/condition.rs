@@ -2,7 +2,10 @@
 
 use certificates::CertificateAuthority;
 use drivers_core::{DesiredCluster, Error, provision::Condition};
-use model::cluster::{adoption::Need, finding::Code};
+use model::cluster::{
+    adoption::{Need, Stage},
+    finding::Code,
+};
 
 use crate::{
     base::stage,
@@ -16,11 +19,16 @@ const EXPIRY_DAYS: i64 = 30;
 
 /// Describes a certificate that is near its end.
 pub(super) fn expiry(certificate: &str, wall_ms: u64) -> Option<String> {
+    expiry_within(EXPIRY_DAYS, certificate, wall_ms)
+}
+
+/// Describes a certificate that has fewer than `limit` days left.
+pub(super) fn expiry_within(limit: i64, certificate: &str, wall_ms: u64) -> Option<String> {
     let end_s = CertificateAuthority::not_after(certificate).ok()?;
     let now_s = i64::try_from(wall_ms / 1000).ok()?;
     match (end_s - now_s).div_euclid(86_400) {
         ..0 => Some("has expired".to_owned()),
-        days @ 0..EXPIRY_DAYS => Some(format!("expires in {days} days")),
+        days if days < limit => Some(format!("expires in {days} days")),
         _ => None,
     }
 }
@@ -53,7 +61,11 @@ pub(crate) async fn read(epoch: Option<u64>, desired: &DesiredCluster) -> Result
     if of_ca.is_some() {
         head.note(CERTIFICATES, of_ca);
     }
-    let is_due = is_suspect || head.upkeep.is_some_and(|upkeep| upkeep.due_ms <= store.now_ms());
+    let stage = stage::of(desired).filter(|stage| stage.permits(Need::Workers)).map(Stage::word);
+    let is_new_stage =
+        stage.is_some() && head.origin.as_ref().is_some_and(|origin| origin.kept_up_in.as_deref() != stage);
+    let is_due =
+        is_suspect || is_new_stage || head.upkeep.is_some_and(|upkeep| upkeep.due_ms <= store.now_ms());
     Ok(Some(Condition {
         findings: head.findings,
         causes: head.causes,

@@ -7,11 +7,13 @@ use openstack_client::{Collection, Session};
 
 use super::{condition, condition::CERTIFICATES};
 use crate::{
-    kubernetes::api::Api,
+    kubernetes::{api::Api, control},
     owner::{OwnedCluster, audit},
     records::{slot::Slot, state::State},
 };
 const MEMBERS: &str = "etcd.members";
+/// Replacing the masters of an adopted cluster takes an operator and a tenant, so the warning comes early.
+const ADOPTED_WARNING_DAYS: i64 = 90;
 
 pub(super) async fn check(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result<(), Error> {
     let wall_ms = owned.desired.ledger.store()?.wall_ms();
@@ -21,6 +23,16 @@ pub(super) async fn check(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result
     let expiring = masters.iter().zip(&responses).find_map(|(slot, response)| {
         let end = condition::expiry(&response.as_ref().ok()?.certificate, wall_ms)?;
         Some(Code::CertificateExpiring.text(&format!("that of {} {end}", slot.name())))
+    });
+    let unrenewed = masters.iter().zip(&responses).find_map(|(slot, response)| {
+        let certificate = &response.as_ref().ok().filter(|_| slot.machine.is_inherited)?.certificate;
+        let end = condition::expiry_within(ADOPTED_WARNING_DAYS, certificate, wall_ms)?;
+        let remedy = if control::is_final(owned.desired) {
+            "replace that master"
+        } else {
+            "ask the operator to commit the adoption and then replace that master, or to go back"
+        };
+        Some(format!("the certificate of {} {end}, and nothing renews it; {remedy}", slot.name()))
     });
     // Any member can list them all.
     let Some(listed) = responses.into_iter().reduce(Result::or) else { return Ok(()) };
@@ -45,6 +57,7 @@ pub(super) async fn check(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result
     head.stale_members = stale;
     head.note(MEMBERS, finding);
     head.note(CERTIFICATES, expiring);
+    head.set(Code::MastersUnrenewed, unrenewed);
     Ok(())
 }
 

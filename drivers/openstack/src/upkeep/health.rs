@@ -7,7 +7,7 @@ use infrastructure::{Inspection, Kind, Listener, Role};
 use model::cluster::{finding::Code, skew::KubeVersion, support};
 use openstack_client::Collection;
 
-use super::{address, etcd_health, etcd_space, objects, objects::Occasion};
+use super::{address, adopted, etcd_health, etcd_space, objects, objects::Occasion};
 use crate::{
     base::text::summary,
     kubernetes::api::Api,
@@ -67,7 +67,11 @@ pub(super) async fn check(
         Err(_) if api.is_none() => Ok(()),
         Err(error) => Err(error),
     };
+    let mut awaits_autoscaler = false;
     if let Some(api) = api {
+        let autoscaled = Box::pin(adopted::keep_autoscaled(owned, api)).await;
+        awaits_autoscaler = matches!(autoscaled, Ok(true));
+        updated = updated.and(autoscaled.map(drop));
         let restoring = Box::pin(objects::restore(owned, api, Occasion::Routine)).await;
         is_repairing |= matches!(restoring, Ok(true));
         updated = updated.and(restoring.map(drop));
@@ -86,7 +90,8 @@ pub(super) async fn check(
     owned.state.head.note("warning.upkeep", describe(&updated, "an update is being retried"));
     if is_repairing {
         Outlook::Repairing
-    } else if of_etcd.is_err() || updated.is_err() || is_partial || has_balancer_problem {
+    } else if of_etcd.is_err() || updated.is_err() || is_partial || has_balancer_problem || awaits_autoscaler
+    {
         Outlook::Unsure
     } else {
         Outlook::Settled

@@ -6,6 +6,7 @@
 //! but that of a master whose predecessor an operation has deleted.
 
 pub(crate) mod address;
+mod adopted;
 pub(crate) mod condition;
 mod etcd_health;
 mod etcd_space;
@@ -102,6 +103,9 @@ async fn inspect(owned: &OwnedCluster<'_>, is_idle: bool) -> Result<Inspection, 
 async fn make_round(owned: &mut OwnedCluster<'_>) -> Result<Vec<String>, Error> {
     let Some(config) = &mut owned.state.config else { return Ok(Vec::new()) };
     access::follow_ranges(config, owned.settings, owned.desired, None)?;
+    if let Some(origin) = &mut owned.state.head.origin {
+        origin.kept_up_in = stage::of(owned.desired).map(|stage| stage.word().to_owned());
+    }
     if let Err(error) = audit::refresh(owned).await {
         if let Err(error) = Box::pin(cure_etcd_without_cloud(owned)).await {
             tracing::debug!(cluster = %owned.uuid, %error, "failed to check etcd's space");

@@ -171,7 +171,7 @@ impl Resync<'_> {
         let state = &self.owned.state;
         let config = state.require_config()?;
         let image = server.image.as_deref().unwrap_or(groups::image_of(&self.desired, &group));
-        let mut machine = machines::draft(&config.volume_zones, &self.desired, &group, image)?;
+        let mut machine = machines::draft(Some(config), &self.desired, &group, image)?;
         // Only a recorded node with the same image tells the name by which it was chosen, and the version.
         machine.kube_tag = String::new();
         if let Some(alike) = state.slots.values().find(|slot| slot.machine.node.image == image) {

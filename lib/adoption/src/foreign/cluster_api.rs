@@ -1,8 +1,10 @@
-//! The kinds of Cluster API and of its OpenStack provider, in version `v1beta1`.
+//! The kinds of Cluster API and of its OpenStack provider, in version `v1beta1`. `versions` brings those of
+//! `v1beta2` into that form.
 
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::{
     Text,
@@ -95,7 +97,7 @@ pub struct MachineGroup {
 
 pub enum Role {
     Masters { version: Text, kubeadm: KubeadmSpec },
-    Workers { kubeadm_template: Option<Reference> },
+    Workers { kubeadm_template: Option<Reference>, failure_domain: Text },
 }
 
 impl MachineGroup {
@@ -191,7 +193,10 @@ impl From<GroupObject<MachineDeploymentSpec>> for MachineGroup {
             updated_replicas: status.updated_replicas,
             machine_labels: spec.template.metadata.labels,
             server_template: spec.template.spec.infrastructure_ref,
-            role: Role::Workers { kubeadm_template: spec.template.spec.bootstrap.config_ref },
+            role: Role::Workers {
+                kubeadm_template: spec.template.spec.bootstrap.config_ref,
+                failure_domain: spec.template.spec.failure_domain,
+            },
         }
     }
 }
@@ -250,10 +255,11 @@ struct HealthCheckSpec {
 }
 
 impl MachineHealthCheck {
-    pub(crate) fn covers(&self, group: &MachineGroup) -> bool {
+    /// Whether it covers a Machine with these labels.
+    pub(crate) fn covers(&self, labels: &BTreeMap<String, String>) -> bool {
         let wanted = &self.spec.selector.match_labels;
         // A selector of expressions alone comes from neither driver, and is not evaluated.
-        !wanted.is_empty() && wanted.iter().all(|(name, value)| group.machine_labels.get(name) == Some(value))
+        !wanted.is_empty() && wanted.iter().all(|(name, value)| labels.get(name) == Some(value))
     }
 }
 
@@ -355,6 +361,13 @@ pub struct SecretKey {
     pub key: String,
 }
 
+#[derive(Deserialize)]
+pub struct OpenStackMachine {
+    pub metadata: Metadata,
+    #[serde(default)]
+    pub spec: ServerSpec,
+}
+
 /// The spec of an OpenStackMachine.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
@@ -364,11 +377,44 @@ pub struct ServerSpec {
     pub server_group: Id,
     pub root_volume: Volume,
     pub additional_block_devices: Vec<BlockDevice>,
+    pub config_drive: bool,
+    pub ssh_key_name: Text,
+    scheduler_hint_additional_properties: Vec<Hint>,
+}
+
+#[derive(Deserialize)]
+struct Hint {
+    name: String,
+    value: HintValue,
+}
+
+/// One field is set.
+#[derive(Deserialize)]
+struct HintValue {
+    bool: Option<bool>,
+    number: Option<i64>,
+    string: Option<String>,
 }
 
 impl ServerSpec {
     pub(crate) fn device(&self, name: &str) -> Option<&BlockDevice> {
         self.additional_block_devices.iter().find(|device| device.name.is(name))
+    }
+
+    /// Returns the hints for Nova's scheduler. magnum-cluster-api always sends one, which asks for nothing
+    /// while it is false.
+    pub(crate) fn hints(&self) -> BTreeMap<String, Value> {
+        let mut hints = BTreeMap::new();
+        for Hint { name, value } in &self.scheduler_hint_additional_properties {
+            let value = match value {
+                HintValue { bool: Some(true), .. } => Value::from(true),
+                HintValue { number: Some(number), .. } => Value::from(*number),
+                HintValue { string: Some(text), .. } => Value::from(text.as_str()),
+                _ => continue,
+            };
+            hints.insert(name.clone(), value);
+        }
+        hints
     }
 
     pub(crate) fn volume_zones(&self) -> impl Iterator<Item = &VolumeZone> {
@@ -405,9 +451,18 @@ pub struct BlockDevice {
     pub storage: Storage,
 }
 
+impl BlockDevice {
+    /// Whether it is a part of the flavor's ephemeral disk, and no volume.
+    pub(crate) fn is_local(&self) -> bool {
+        self.storage.kind.is("Local")
+    }
+}
+
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct Storage {
+    #[serde(rename = "type")]
+    kind: Text,
     pub volume: Volume,
 }
 

@@ -66,9 +66,12 @@ pub struct Object {
     pub spec: CommonSpec,
     #[serde(default)]
     pub status: CommonStatus,
-    /// The object with all of its fields, if it is one of [`Objects`](super::Objects).
+    /// The object as it was read, if it is one of [`Objects`](super::Objects).
     #[serde(skip)]
     pub whole: Value,
+    /// Its whole spec, in the form of `v1beta1`.
+    #[serde(skip)]
+    pub(crate) settings: Value,
 }
 
 impl Object {
@@ -136,20 +139,85 @@ pub struct ConfigMap {
     pub data: BTreeMap<String, String>,
 }
 
-#[derive(Deserialize)]
-pub struct Pod {
-    pub spec: PodSpec,
+/// A component of the control plane on one master, in the form that [`Evidence`](crate::Evidence) records.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StaticPod {
+    pub(crate) node: String,
+    /// One of [`COMPONENTS`].
+    pub(crate) component: String,
+    pub(crate) command: Vec<String>,
+    /// The directories and files of the host that it mounts.
+    pub(crate) mounts: Vec<Mount>,
+}
+
+/// The static pods that kubeadm creates. Each is named after its component and its Node.
+pub const COMPONENTS: [&str; 4] = ["kube-apiserver", "kube-controller-manager", "kube-scheduler", "etcd"];
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Mount {
+    /// The volume's name.
+    pub(crate) name: String,
+    pub(crate) path: String,
+    pub(crate) host_path: String,
 }
 
 #[derive(Deserialize)]
-pub struct PodSpec {
-    pub containers: Vec<Container>,
+struct Pod {
+    spec: PodSpec,
 }
 
 #[derive(Deserialize)]
-pub struct Container {
+struct PodSpec {
+    containers: Vec<Container>,
     #[serde(default)]
-    pub command: Vec<String>,
+    volumes: Vec<PodVolume>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Container {
+    command: Vec<String>,
+    args: Vec<String>,
+    volume_mounts: Vec<VolumeMount>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct VolumeMount {
+    name: String,
+    mount_path: String,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct PodVolume {
+    name: String,
+    #[serde(default)]
+    host_path: HostPath,
+}
+
+#[derive(Default, Deserialize)]
+struct HostPath {
+    path: String,
+}
+
+impl StaticPod {
+    /// Reads a Pod as Kubernetes' API shows it.
+    ///
+    /// # Errors
+    /// Names the first field that is missing or of another type.
+    pub fn parse(node: &str, component: &str, object: &Value) -> Result<Self, Invalid> {
+        let Pod { spec } = parse("Pod", object)?;
+        let container = spec.containers.into_iter().next().unwrap_or_default();
+        let mut mounts = Vec::new();
+        for VolumeMount { name, mount_path } in container.volume_mounts {
+            let volume = spec.volumes.iter().find(|volume| volume.name == name);
+            let host_path = volume.map(|volume| volume.host_path.path.clone()).unwrap_or_default();
+            mounts.push(Mount { name, path: mount_path, host_path });
+        }
+        let command = [container.command, container.args].concat();
+        Ok(Self { node: node.to_owned(), component: component.to_owned(), command, mounts })
+    }
 }
 
 #[derive(Deserialize)]

@@ -8,6 +8,7 @@ pub mod cluster_api;
 pub mod kubernetes;
 mod objects;
 pub mod openstack;
+mod versions;
 
 use std::fmt;
 

@@ -8,10 +8,11 @@ use super::{
     Invalid,
     cluster_api::{
         CONTROL_PLANE, Cluster, ControlPlaneSpec, DEPLOYMENT, GroupObject, KubeadmSpec, Machine,
-        MachineDeploymentSpec, MachineGroup, MachineHealthCheck, OpenStackCluster, Reference, Role,
-        ServerSpec, Template,
+        MachineDeploymentSpec, MachineGroup, MachineHealthCheck, OpenStackCluster, OpenStackMachine,
+        Reference, Role, ServerSpec, Template,
     },
     kubernetes::{Object, Secret, parse},
+    versions,
 };
 
 /// Each object is in `all`, and also in the list of its kind if there is one.
@@ -23,6 +24,7 @@ pub struct Objects {
     pub control_planes: Vec<MachineGroup>,
     pub deployments: Vec<MachineGroup>,
     pub machines: Vec<Machine>,
+    pub servers: Vec<OpenStackMachine>,
     pub health_checks: Vec<MachineHealthCheck>,
     pub server_templates: Vec<Template<ServerSpec>>,
     pub kubeadm_templates: Vec<Template<KubeadmSpec>>,
@@ -42,7 +44,8 @@ impl Objects {
     ///
     /// # Errors
     /// Names the first field that is missing or of another type. The object is then left out.
-    pub fn add(&mut self, whole: Value) -> Result<(), Invalid> {
+    pub fn add(&mut self, original: Value) -> Result<(), Invalid> {
+        let mut whole = versions::as_v1beta1(&original);
         let object: Object = parse("object", &whole)?;
         let kind = object.kind.as_str();
         match kind {
@@ -57,13 +60,15 @@ impl Objects {
                 self.deployments.push(group.into());
             }
             "Machine" => self.machines.push(parse(kind, &whole)?),
+            "OpenStackMachine" => self.servers.push(parse(kind, &whole)?),
             "MachineHealthCheck" => self.health_checks.push(parse(kind, &whole)?),
             "OpenStackMachineTemplate" => self.server_templates.push(parse(kind, &whole)?),
             "KubeadmConfigTemplate" => self.kubeadm_templates.push(parse(kind, &whole)?),
             "Secret" => self.secrets.push(parse(kind, &whole)?),
             _ => {}
         }
-        self.all.push(Object { whole, ..object });
+        let settings = whole.get_mut("spec").map(Value::take).unwrap_or_default();
+        self.all.push(Object { whole: original, settings, ..object });
         Ok(())
     }
 
@@ -109,7 +114,7 @@ impl Objects {
     pub fn kubeadm_of<'a>(&'a self, group: &'a MachineGroup) -> Option<&'a KubeadmSpec> {
         match &group.role {
             Role::Masters { kubeadm, .. } => Some(kubeadm),
-            Role::Workers { kubeadm_template } => {
+            Role::Workers { kubeadm_template, .. } => {
                 content(&self.kubeadm_templates, "KubeadmConfigTemplate", kubeadm_template.as_ref()?)
             }
         }
@@ -118,6 +123,12 @@ impl Objects {
     /// The settings for the servers of a group.
     pub(crate) fn server_of(&self, group: &MachineGroup) -> Option<&ServerSpec> {
         content(&self.server_templates, "OpenStackMachineTemplate", &group.server_template)
+    }
+
+    /// The settings with which a Machine's server was created.
+    pub(crate) fn server_of_machine(&self, machine: &Machine) -> Option<&ServerSpec> {
+        let server = self.servers.iter().find(|server| server.metadata.name == machine.server_name())?;
+        Some(&server.spec)
     }
 
     /// Whether the object that a reference names exists.

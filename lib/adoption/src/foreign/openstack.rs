@@ -18,6 +18,7 @@ pub struct MagnumCluster {
     pub stack_id: Text,
     pub api_address: Text,
     pub keypair: Text,
+    pub cluster_template_id: Text,
     pub ca_cert_ref: Option<String>,
 }
 
@@ -81,6 +82,14 @@ pub(crate) struct Server {
     pub(crate) task_state: Text,
     #[serde(default, rename = "OS-EXT-AZ:availability_zone")]
     pub(crate) zone: Text,
+    #[serde(default)]
+    pub(crate) flavor: ServerFlavor,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct ServerFlavor {
+    pub(crate) original_name: Text,
 }
 
 #[derive(Deserialize)]
@@ -91,6 +100,7 @@ pub struct Port {
     pub device_id: Option<String>,
     #[serde(default)]
     pub fixed_ips: Vec<FixedIp>,
+    pub(crate) security_groups: Option<Vec<String>>,
 }
 
 #[derive(Deserialize)]
@@ -108,6 +118,12 @@ pub(crate) struct Balancer {
     pub(crate) vip_address: Text,
     #[serde(default)]
     pub(crate) provider: Text,
+}
+
+#[derive(Deserialize)]
+pub(crate) struct Listener {
+    #[serde(default)]
+    pub(crate) allowed_cidrs: Vec<String>,
 }
 
 #[derive(Deserialize)]

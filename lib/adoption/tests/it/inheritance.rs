@@ -27,12 +27,13 @@ pub(super) fn request(mut evidence: Value, api_server: Value, command: &[&str]) 
         objects.add(object).unwrap();
     }
     evidence["resources"]["server_group"] = groups.into();
+    evidence["configuration"] = json!({"apiVersion": "kubeadm.k8s.io/v1beta4", "apiServer": api_server});
+    evidence["static_pods"] =
+        json!([{"node": "master", "component": "kube-apiserver", "command": command, "mounts": []}]);
     let originals = Originals {
         cluster: evidence["cluster"].clone(),
         groups: evidence["groups"].as_array().unwrap().clone(),
         objects,
-        cluster_configuration: json!({"apiVersion": "kubeadm.k8s.io/v1beta4", "apiServer": api_server}),
-        api_server: serde_json::from_value(json!({"spec": {"containers": [{"command": command}]}})).unwrap(),
         ..Originals::default()
     };
     let evidence = serde_json::from_value(evidence).unwrap();

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::{first, inheritance::request, inspect, recorded, with};
 
-const MAX_SIZE: &str = "cluster.x-k8s.io~1cluster-api-autoscaler-node-group-max-size";
+const SIZE: &str = "cluster.x-k8s.io/cluster-api-autoscaler-node-group";
 
 fn topology_with(kind: &str, pointer: &str, value: Value) -> Value {
     let evidence = recorded("topology");
@@ -44,22 +44,24 @@ fn healing_stays_on_only_if_a_health_check_covers_the_workers() {
 #[test]
 fn autoscaling_and_its_bound_come_from_the_deployment() {
     assert_eq!(observed(recorded("topology"), "auto_scaling_enabled"), Value::Null);
-    let evidence =
-        topology_with("MachineDeployment", &format!("/metadata/annotations/{MAX_SIZE}"), json!("7"));
+    let bounds = json!({format!("{SIZE}-min-size"): "1", format!("{SIZE}-max-size"): "7"});
+    let evidence = topology_with("MachineDeployment", "/metadata/annotations", bounds);
     let request = request(evidence, Value::Null, &["kube-apiserver"]);
     assert_eq!(request["observed_labels"]["auto_scaling_enabled"], "true");
     let workers = request["nodegroups"].as_array().unwrap().iter().find(|group| group["role"] == "worker");
-    assert_eq!(workers.unwrap()["max_node_count"], 7);
+    assert_eq!([&workers.unwrap()["min_node_count"], &workers.unwrap()["max_node_count"]], [1, 7]);
 }
 
 #[test]
 fn allowed_ranges_count_only_on_a_listener_that_filters() {
     let label = "api_master_lb_allowed_cidrs";
     assert_eq!(observed(recorded("topology"), label), "");
-    let ranges = json!(["192.0.2.0/24", "198.51.100.7/32"]);
+    let ranges = json!(["192.0.2.0/24", "198.51.100.7"]);
     let evidence = topology_with("OpenStackCluster", "/spec/apiServerLoadBalancer/allowedCIDRs", ranges);
     assert!(inspect(evidence.clone()).notes.concat().contains("api_cidr"));
     assert_eq!(observed(evidence.clone(), label), "192.0.2.0/24,198.51.100.7/32");
+    let open = json!([{"id": "listener", "allowed_cidrs": null}]);
+    assert_eq!(observed(with(&evidence, "/resources/listener", open), label), "");
     assert_eq!(observed(with(&evidence, "/resources/balancer/0/provider", json!("ovn")), label), "");
 }
 
@@ -71,14 +73,17 @@ fn masters_and_volumes_keep_their_zones() {
         topology_with("OpenStackCluster", "/spec/controlPlaneAvailabilityZones", json!(["b", "a", ""]));
     assert_eq!(observed(evidence, label), "a,b");
 
-    for (zone, expected) in [(json!({"name": "storage"}), "storage"), (json!({"from": "Machine"}), "nova")] {
+    for (zone, expected) in [
+        (json!({"name": "storage"}), json!({"named": "storage"})),
+        (json!({"name": "nova"}), json!("of_server")),
+        (json!({"from": "Machine"}), json!("of_server")),
+        (Value::Null, json!("default")),
+    ] {
         let volume = json!({"sizeGiB": 20, "availabilityZone": zone});
-        let evidence = with_servers(recorded("topology"), "rootVolume", &volume);
-        let is_noted = inspect(evidence.clone()).notes.concat().contains("Cinder's default zone");
-        let request = request(evidence, Value::Null, &["kube-apiserver"]);
+        let request = request(with_servers(recorded("topology"), "rootVolume", &volume), Value::Null, &["-"]);
         let description: Value = serde_json::from_str(request["description"].as_str().unwrap()).unwrap();
-        assert_eq!(description["servers"]["volume_zones"], json!([expected]));
-        assert_eq!(is_noted, expected == "storage");
+        let masters = &description["servers"]["groups"]["default-master"]["hardware"];
+        assert_eq!((&masters["zone"], &masters["boot_volume"]["zone"]), (&json!("nova"), &expected));
     }
 }
 

@@ -22,6 +22,7 @@ use crate::{
     record,
     tables::Fault,
     template,
+    version::{self, Gate},
 };
 
 /// Creates the records of a held cluster, or replaces them with newer ones. The cluster runs already, so no
@@ -175,6 +176,9 @@ pub(crate) fn advance(context: &mut Context<'_>, command: &AdoptionMove) -> Comm
     }
     let is_next = match (from, to) {
         (Stage::Held, Stage::Managed) => !adoption.is_stack(),
+        (Stage::Held, Stage::Committing) => {
+            !adoption.is_stack() && Gate::CommitOfHeld.is_open(version::of(&context.meta))
+        }
         (Stage::Held, Stage::Deletable) => adoption.is_stack(),
         // A stack whose deletion has begun cannot be handed back.
         (Stage::Held | Stage::Managed | Stage::Deletable, Stage::Returning) => {

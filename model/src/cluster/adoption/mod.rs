@@ -7,6 +7,8 @@
 //!  └──► Deletable ────┘
 //! ```
 //!
+//! A held cluster goes straight to `Committing` if the members were restored from before its commit.
+//!
 //! The operator's command stops and starts the old controllers. Apply guarantees its side: a cluster accepts
 //! only the operations that its stage [permits](Stage::permits), and has none when it enters a stage that
 //! permits fewer.
@@ -51,7 +53,7 @@ pub struct Adoption {
     /// The ID of the creator's application credential, which its cloud controller uses.
     #[prost(string, optional, tag = "6")]
     pub credential: Option<String>,
-    /// The settings that stay without effect, if there are any.
+    /// The settings that stay without effect. Absent if 0.3.0 has described the cluster.
     #[prost(message, optional, tag = "7")]
     pub ignored: Option<Ignored>,
 }

@@ -7,15 +7,16 @@
 use std::{fmt::Display, time::Duration};
 
 use bytes::Bytes;
+use drivers_core::DesiredCluster;
 use drivers_openstack::{
     MAX_NODES, OpenStackCapabilities,
     scaling::{self, Group, Resize},
 };
 use model::{
     Actor, Class, Command, View,
-    cluster::{self, Cluster},
+    cluster::{self, Cluster, adoption::Need},
     command::ClusterResize,
-    driver::{Capabilities as _, Subject},
+    driver::Capabilities as _,
     id::{ClusterId, OperationId},
     ledger,
     network::ClusterRanges,
@@ -94,11 +95,15 @@ impl Snapshot {
             changes.filter_map(|change| change.roll).flat_map(|roll| [roll.batch, roll.waiting].concat()),
         );
         let rows = ledger::rows(view, id, "").map_err(unavailable)?;
-        let groups = scaling::groups(&all, &rows, &leaving).map_err(unavailable)?;
+        let mut groups = scaling::groups(&all, &rows, &leaving).map_err(unavailable)?;
+        // It would drain nodes that it may not remove.
+        if !cluster.permits(Need::Workers) {
+            groups.clear();
+        }
         let template =
             template::query::by_id(view, cluster.template_id).map_err(unavailable)?.unwrap_or_default();
-        let ranges =
-            OpenStackCapabilities.ranges(Subject { cluster: &cluster.wanted, template: &template.spec });
+        let effective = DesiredCluster::new(&cluster, template.spec, Vec::new());
+        let ranges = OpenStackCapabilities.ranges(effective.subject());
         Ok(Self {
             cluster,
             groups,

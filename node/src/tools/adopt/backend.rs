@@ -4,12 +4,7 @@ use std::time::Duration;
 
 use adoption::{
     Code, Evidence, KEYS, Obstacle, Resource,
-    foreign::{
-        Objects,
-        cluster_api::Cluster,
-        kubernetes::{Node, Secret},
-        only,
-    },
+    foreign::{Objects, cluster_api::Cluster, kubernetes::Secret, only},
 };
 use anyhow::{Context as _, Result};
 use certificates::CertificateAuthority;
@@ -33,6 +28,8 @@ pub(crate) struct Backend {
     pub(crate) management: Option<Management>,
     /// The lifetime of the certificates for the clusters' APIs.
     pub(crate) lifetime: Duration,
+    /// The settings in which the operator lets new nodes differ from the running ones.
+    pub(crate) accepted: Vec<String>,
 }
 
 pub(super) fn evidence_of(cluster: &Value) -> Evidence {
@@ -85,23 +82,15 @@ impl Backend {
         // Without an address or a CA, the inspection has other reasons to refuse.
         if let Some(address) = address
             && let Some(Ok(_)) = evidence.keys.get("ca")
+            && let Err(error) = self.read_workload(&name, objects, evidence).await
         {
-            match self.nodes(&name, objects).await {
-                Ok(nodes) => {
-                    for node in nodes {
-                        evidence.add_node(node);
-                    }
-                }
-                Err(error) => {
-                    fail(evidence, Code::Api, format!("its Nodes cannot be listed at {address}: {error:#}"));
-                }
-            }
+            fail(evidence, Code::Api, format!("its API at {address} cannot be read: {error:#}"));
         }
         cloud::read_resources(&self.cloud, objects, evidence).await
     }
 
-    async fn nodes(&self, name: &str, objects: &Objects) -> Result<Vec<Node>> {
-        self.connect(name, objects)?.nodes().await
+    async fn read_workload(&self, name: &str, objects: &Objects, evidence: &mut Evidence) -> Result<()> {
+        self.connect(name, objects)?.read(&objects.master_nodes(), evidence).await
     }
 
     /// Returns a client for the API of the Cluster `name`, given its objects.

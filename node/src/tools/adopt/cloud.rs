@@ -4,14 +4,15 @@ use std::net::Ipv4Addr;
 
 use adoption::{
     Evidence, Resource,
-    foreign::{self, Objects, cluster_api::Machine, only, openstack::MagnumCluster},
+    foreign::{self, Objects, Text, cluster_api::Machine, only, openstack::MagnumCluster},
 };
 use anyhow::{Context as _, Result};
+use drivers_openstack::Listener;
 use http::{HeaderName, HeaderValue, Method};
 use input::percent::encoded;
 use openstack_client::{Collection, Error, Session, Target};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 #[derive(Deserialize)]
 struct StackList {
@@ -34,7 +35,7 @@ pub(super) async fn stack(session: &Session, id: &str) -> Result<Option<Value>> 
     Ok(stacks.into_iter().find(|stack| stack["id"] == id))
 }
 
-/// Adds the resources that the objects name, the servers' ports, and the floating IP of the API.
+/// Adds the resources that the objects name, the servers' ports, and the listener and the floating IP of the API.
 pub(super) async fn read_resources(
     session: &Session,
     objects: &Objects,
@@ -56,7 +57,7 @@ pub(super) async fn read_resources(
             Resource::Balancer => Collection::BALANCERS,
             Resource::Server => Collection::SERVERS,
             Resource::ServerGroup => Collection::SERVER_GROUPS,
-            Resource::Stack | Resource::Port | Resource::FloatingIp => continue,
+            Resource::Stack | Resource::Port | Resource::Listener | Resource::FloatingIp => continue,
         };
         if let Some(found) = collection.show(session, id, "").await? {
             evidence.add_resource(kind, &found);
@@ -68,6 +69,14 @@ pub(super) async fn read_resources(
         }
     }
     let Some(cluster) = only(&objects.clusters) else { return Ok(()) };
+    let of_balancer =
+        only(&objects.openstack_clusters).map(|found| &found.status.api_server_load_balancer.id);
+    if let Some(balancer) = of_balancer.and_then(Text::get)
+        && let Some(port) = cluster.spec.control_plane_endpoint.port
+        && let Some(Listener { id, allowed_cidrs, .. }) = Listener::find(session, balancer, port).await?
+    {
+        evidence.add_resource(Resource::Listener, &json!({"id": id, "allowed_cidrs": allowed_cidrs}));
+    }
     let host = cluster.spec.control_plane_endpoint.host.as_str();
     if host.parse::<Ipv4Addr>().is_ok() {
         for address in Collection::FLOATING_IPS.with(session, "floating_ip_address", host).await? {
@@ -98,4 +107,13 @@ pub(super) async fn public_key(session: &Session, cluster: &MagnumCluster) -> Re
             Err(Error::Refused { service, status, message: response.message() }.into())
         }
     }
+}
+
+/// Whether any project has a server that the members have created for this cluster.
+pub(super) async fn has_marked_server(session: &Session, cluster: &str) -> Result<bool> {
+    let name = format!("^jeroboam-{cluster}-");
+    let servers = Collection::SERVERS.list(session, &[("all_tenants", "true"), ("name", &name)]).await?;
+    let is_marked =
+        |server: &Value| server["name"].as_str().is_some_and(|found| found.starts_with(&name[1..]));
+    Ok(servers.iter().any(is_marked))
 }

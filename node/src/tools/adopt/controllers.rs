@@ -23,22 +23,23 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::management::{
-    ADDON_LABEL, ADDONS, BOOTSTRAP, CLUSTER_LABEL, CONTROL_PLANE, CORE, INFRASTRUCTURE, Kind, Management,
-    namespace_of,
+    ADDON_LABEL, ADDONS, Api, BOOTSTRAP, CLUSTER_LABEL, CONTROL_PLANES, CORE, INFRASTRUCTURE,
+    KUBEADM_TEMPLATES, Kind, Management, OPENSTACK_CLUSTERS, SERVER_TEMPLATES, namespace_of,
 };
 
-const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1";
-const BUILT_IN: &str = "/api/v1";
+const RBAC: Api = Api::Fixed("/apis/rbac.authorization.k8s.io/v1");
+const BUILT_IN: Api = Api::Fixed("/api/v1");
 
 const CLUSTERS: Kind = Kind::new(CORE, "clusters");
 const MACHINES: Kind = Kind::new(CORE, "machines");
 const MACHINE_DEPLOYMENTS: Kind = Kind::new(CORE, "machinedeployments");
 const OPENSTACK_MACHINES: Kind = Kind::new(INFRASTRUCTURE, "openstackmachines");
-const SERVERS: Kind = Kind::new("/apis/infrastructure.cluster.x-k8s.io/v1alpha1", "openstackservers");
-const RESOURCE_SETS: Kind = Kind::new("/apis/addons.cluster.x-k8s.io/v1beta1", "clusterresourcesets");
+const SERVERS: Kind =
+    Kind::new(Api::Fixed("/apis/infrastructure.cluster.x-k8s.io/v1alpha1"), "openstackservers");
+const RESOURCE_SETS: Kind = Kind::new(Api::OfCore("addons.cluster.x-k8s.io"), "clusterresourcesets");
 const HELM_RELEASES: Kind = Kind::new(ADDONS, "helmreleases");
 const MANIFESTS: Kind = Kind::new(ADDONS, "manifests");
-const DEPLOYMENTS: Kind = Kind::new("/apis/apps/v1", "deployments");
+const DEPLOYMENTS: Kind = Kind::new(Api::Fixed("/apis/apps/v1"), "deployments");
 const SECRETS: Kind = Kind::new(BUILT_IN, "secrets");
 
 const PAUSED: &str = "cluster.x-k8s.io/paused";
@@ -59,10 +60,10 @@ const KINDS: [Kind; 20] = [
     MACHINES,
     Kind::new(CORE, "machinesets"),
     MACHINE_DEPLOYMENTS,
-    Kind::new(CONTROL_PLANE, "kubeadmcontrolplanes"),
-    Kind::new(BOOTSTRAP, "kubeadmconfigtemplates"),
-    Kind::new(INFRASTRUCTURE, "openstackmachinetemplates"),
-    Kind::new(INFRASTRUCTURE, "openstackclusters"),
+    CONTROL_PLANES,
+    KUBEADM_TEMPLATES,
+    SERVER_TEMPLATES,
+    OPENSTACK_CLUSTERS,
     Kind::new(RBAC, "rolebindings"),
     Kind::new(RBAC, "roles"),
     Kind::new(BUILT_IN, "serviceaccounts"),
@@ -152,7 +153,7 @@ impl<'a> Controllers<'a> {
     }
 
     fn collection(&self, kind: Kind) -> String {
-        format!("{}/{}/{}", kind.api, self.namespace, kind.plural)
+        self.management.collection(kind, &self.namespace)
     }
 
     fn path(&self, kind: Kind, name: &str) -> String {

@@ -3,16 +3,18 @@
 
 use std::collections::BTreeSet;
 
-use adoption::{Code, Evidence};
+use adoption::Code;
 use anyhow::{Result, anyhow, bail};
 use futures::{StreamExt as _, stream};
 use input::percent::encoded;
+use openstack_client::Error;
 use serde_json::Value;
 use uuid::Uuid;
 
 use super::{
     CONCURRENT_CLUSTERS,
-    backend::{Backend, evidence_of, fail},
+    backend::{Backend, fail},
+    examination::{Candidate, Examination},
 };
 use crate::tools::import::service::{Object, Service, text};
 
@@ -29,7 +31,7 @@ pub(crate) struct Sources {
 impl Sources {
     /// Reads the clusters with these UUIDs or names, or else all. A failure that concerns one cluster is part
     /// of its evidence.
-    pub(crate) async fn read(&self, wanted: &[String]) -> Result<Vec<Evidence>> {
+    pub(crate) async fn read(&self, wanted: &[String]) -> Result<Vec<Examination>> {
         self.magnum.check_magnum("the inspection").await.map_err(|error| anyhow!(error))?;
         if let Some(management) = &self.backend.management {
             management.check().await?;
@@ -65,26 +67,40 @@ impl Sources {
         Ok(clusters)
     }
 
-    async fn read_cluster(&self, listed: Object) -> Evidence {
+    async fn read_cluster(&self, listed: Object) -> Examination {
         let path = format!("/clusters/{}", encoded(&text(&listed, "uuid")));
-        let shown = self.magnum.get(&path).await;
-        let mut evidence = evidence_of(&Value::Object(shown.clone().unwrap_or(listed)));
-        let groups = match shown {
-            Ok(_) => self.magnum.list(&format!("{path}/nodegroups?"), "nodegroups", "uuid").await,
-            Err(error) => Err(error),
-        };
-        match groups {
-            Ok(groups) => {
-                for group in groups {
-                    evidence.add_group(&Value::Object(group));
-                }
-            }
+        let template = Err("it names no template".to_owned());
+        let mut candidate = Candidate { cluster: listed.into(), groups: Vec::new(), template };
+        let read = self.read_records(&path, &mut candidate).await;
+        let mut evidence = candidate.evidence();
+        match read {
+            Ok(()) => {}
             Err(error) if error.status() == Some(404) => {
                 fail(&mut evidence, Code::Unreadable, MISSING.to_owned())
             }
             Err(error) => fail(&mut evidence, Code::Unreadable, format!("{:#}", anyhow!(error))),
         }
-        self.backend.read(&mut evidence).await;
-        evidence
+        self.backend.examine(&candidate, evidence).await
+    }
+
+    /// Fills `candidate` as it reads, so that a failure leaves the earlier parts.
+    async fn read_records(&self, path: &str, candidate: &mut Candidate) -> Result<(), Error> {
+        let mut cluster = self.magnum.get(path).await?;
+        let template = text(&cluster, "cluster_template_id");
+        // API version 1.13 renamed the field, and the members take it by its name in the database.
+        if let Some(name) = cluster.get("cluster_id").filter(|name| !name.is_null()).cloned() {
+            cluster.insert("stack_id".to_owned(), name);
+        }
+        candidate.cluster = cluster.into();
+        // The list lacks their labels and bounds.
+        for listed in self.magnum.list(&format!("{path}/nodegroups?"), "nodegroups", "uuid").await? {
+            let path = format!("{path}/nodegroups/{}", encoded(&text(&listed, "uuid")));
+            candidate.groups.push(self.magnum.get(&path).await?.into());
+        }
+        if !template.is_empty() {
+            let shown = self.magnum.get(&format!("/clustertemplates/{}", encoded(&template))).await;
+            candidate.template = shown.map(Value::from).map_err(|error| format!("{:#}", anyhow!(error)));
+        }
+        Ok(())
     }
 }

@@ -35,6 +35,9 @@ TIME_COLUMNS = ("created_at", "updated_at")
 SECRET_COLUMNS = ("trustee_password",)
 CERTIFICATE_COLUMNS = ("ca_cert_ref", "magnum_cert_ref", "etcd_ca_cert_ref", "front_proxy_ca_cert_ref")
 
+# A stack keeps running after these. `lib/adoption/src/activity.rs` has the same list.
+FAILED_CHANGES = ("UPDATE_FAILED", "ROLLBACK_FAILED", "CHECK_FAILED")
+
 
 class Refusal(Exception):
     """A message for the operator."""
@@ -128,7 +131,8 @@ def withdraw(database: Database, request: Row) -> None:
             raise Refusal("Magnum no longer has the cluster")
         return
     for row in (rows["cluster"], *rows["groups"]):
-        if not row["status"].endswith("_COMPLETE") or row["status"].startswith("DELETE_"):
+        is_stable = row["status"].endswith("_COMPLETE") and not row["status"].startswith("DELETE_")
+        if not is_stable and not (request["is_stack"] and row["status"] in FAILED_CHANGES):
             raise Refusal(f"Magnum has begun to change {row['name']}, whose status is {row['status']}")
     # A restored backup of the database may have both.
     database.drop_saved(uuid)

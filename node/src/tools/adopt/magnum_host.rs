@@ -73,8 +73,8 @@ impl MagnumHost {
     }
 
     /// Hides a cluster from Magnum, unless that is changing it.
-    pub(super) async fn withdraw(&self, uuid: &str) -> Result<()> {
-        self.call("withdraw", json!({"uuid": uuid})).await
+    pub(super) async fn withdraw(&self, uuid: &str, is_stack: bool) -> Result<()> {
+        self.call("withdraw", json!({"uuid": uuid, "is_stack": is_stack})).await
     }
 
     /// Undoes [`Self::withdraw`], with these sizes of the node groups.

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow, bail};
+use input::percent::encoded;
 use model::cluster::adoption::Stage;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -63,6 +64,17 @@ impl Members {
         match self.0.get(&format!("/jeroboam/adoptions/{uuid}")).await {
             Err(error) if error.status() == Some(404) => Ok(None),
             result => Record::of(result?).map(Some),
+        }
+    }
+
+    /// Returns a template, or why it cannot be used.
+    pub(super) async fn template(&self, uuid: &str) -> Result<Value, String> {
+        match self.0.get(&format!("/clustertemplates/{}", encoded(uuid))).await {
+            Ok(template) => Ok(template.into()),
+            Err(error) if error.status() == Some(404) => {
+                Err(format!("the template {uuid} does not exist; run `jeroboam import magnum` first"))
+            }
+            Err(error) => Err(format!("{:#}", anyhow!(error))),
         }
     }
 

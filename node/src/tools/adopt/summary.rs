@@ -1,6 +1,8 @@
 //! The result of an inspection, as JSON and as text.
 
-use adoption::{Evidence, Report, Verdict};
+use std::collections::BTreeMap;
+
+use adoption::{Report, Verdict};
 use serde::Serialize;
 
 use crate::tools::import::printable;
@@ -11,8 +13,8 @@ pub(crate) struct Summary {
 }
 
 impl Summary {
-    pub(crate) fn of(evidence: &[Evidence]) -> Self {
-        Self { clusters: evidence.iter().map(adoption::inspect).collect() }
+    pub(crate) fn of(clusters: Vec<Report>) -> Self {
+        Self { clusters }
     }
 
     pub(crate) fn count(&self, verdict: Verdict) -> usize {
@@ -45,5 +47,22 @@ fn lines(report: &Report) -> Vec<String> {
         lines.extend(obstacles.first().map(|obstacle| format!("    fix: {}", obstacle.code.remedy())));
     }
     lines.extend(report.notes.iter().map(|note| format!("  note: {note}")));
+    lines.extend(intended_differences(report));
+    lines
+}
+
+/// Lists the differences that are no obstacles, under their explanations.
+fn intended_differences(report: &Report) -> Vec<String> {
+    let mut by_explanation = BTreeMap::<_, Vec<_>>::new();
+    for difference in &report.differences {
+        if let Some(explanation) = difference.explanation {
+            by_explanation.entry(explanation).or_default().push(format!("    {difference}"));
+        }
+    }
+    let mut lines = Vec::new();
+    for (explanation, differences) in by_explanation {
+        lines.push(format!("  new nodes: {explanation}"));
+        lines.extend(differences);
+    }
     lines
 }

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use adoption::{
-    Originals,
-    description::{OWNER, OWNER_ANNOTATION},
-    foreign::kubernetes::{self, ConfigMap, Node},
+    Evidence,
+    description::{OWNER, OWNER_ANNOTATION, autoscaler_paths},
+    foreign::kubernetes::{self, COMPONENTS, ConfigMap, Node, StaticPod},
 };
 use anyhow::{Result, anyhow};
 use certificates::CertificateAuthority;
@@ -98,12 +98,44 @@ impl Workload {
         serde_saphyr::from_str(&text).map_err(|_| anyhow!("its ConfigMap {name} is no valid YAML"))
     }
 
-    /// Reads the settings with which the control plane really runs.
-    pub(super) async fn read_settings(&self, master: &str, originals: &mut Originals) -> Result<()> {
-        originals.cluster_configuration = self.document("kubeadm-config", "ClusterConfiguration").await?;
-        originals.proxy_configuration = self.document("kube-proxy", "config.conf").await?;
-        let pod = format!("{SYSTEM}/pods/kube-apiserver-{}", encoded(master));
-        originals.api_server = self.get("Pod", &pod).await?;
+    /// Adds its Nodes, and the settings with which the control plane really runs on these masters.
+    pub(super) async fn read(&self, masters: &[&str], evidence: &mut Evidence) -> Result<()> {
+        for node in self.nodes().await? {
+            evidence.add_node(node);
+        }
+        evidence.configuration = self.document("kubeadm-config", "ClusterConfiguration").await?;
+        for master in masters {
+            for component in COMPONENTS {
+                let path = format!("{SYSTEM}/pods/{component}-{}", encoded(master));
+                if let Some(pod) = self.get::<Value>("Pod", &path).await? {
+                    evidence.add_static_pod(StaticPod::parse(master, component, &pod)?);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns kube-proxy's configuration; null if it has none.
+    pub(super) async fn proxy_configuration(&self) -> Result<Value> {
+        self.document("kube-proxy", "config.conf").await
+    }
+
+    /// Whether the members' autoscaler has left any of its objects.
+    pub(super) async fn has_autoscaler(&self) -> Result<bool> {
+        // The account is created first, and the Deployment last.
+        let [deployment, .., account] = autoscaler_paths();
+        for path in [deployment, account] {
+            if self.get::<Value>("object", &path).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    pub(super) async fn delete_autoscaler(&self) -> Result<()> {
+        for path in autoscaler_paths() {
+            self.delete(&path).await?;
+        }
         Ok(())
     }
 
@@ -146,13 +178,17 @@ impl Workload {
     }
 
     pub(super) async fn delete_node(&self, name: &str) -> Result<()> {
+        self.delete(&node_path(name)).await
+    }
+
+    async fn delete(&self, path: &str) -> Result<()> {
         let delete = async {
-            match self.0.bytes(Method::DELETE, &node_path(name), &Payload::Nothing).await {
+            match self.0.bytes(Method::DELETE, path, &Payload::Nothing).await {
                 Err(error) if !error.is(404) => Err(error),
                 _ => Ok(()),
             }
         };
-        Ok(with_timeout(limit::CHANGE, "delete a Node", delete).await?)
+        Ok(with_timeout(limit::CHANGE, "delete an object", delete).await?)
     }
 }
 

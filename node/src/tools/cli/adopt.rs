@@ -36,7 +36,8 @@ const MAX_WAIT: Duration = Duration::from_secs(24 * 3600);
 pub(super) enum Adopt {
     /// Report for each of Magnum's clusters whether it meets the conditions for an adoption, and why not
     ///
-    /// Changes nothing, and needs no running member. Needs an administrator's credentials in clouds.yaml or
+    /// Renders the next master and workers, and shows how they would differ from the running ones. Changes
+    /// nothing, and needs no running member. Needs an administrator's credentials in clouds.yaml or
     /// the OS_* variables. Exits with 6 if a cluster is refused.
     Inspect(Inspect),
     /// Show Magnum's clusters in Jeroboam, with their health and kubeconfigs
@@ -103,6 +104,8 @@ pub(super) struct Handover {
     /// The time for which the old controllers must stay quiet after their pause
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = parse_duration)]
     settle: Duration,
+    #[command(flatten)]
+    acceptance: Acceptance,
     /// The limit of each wait: for a pause, for new workers, for a drain
     #[arg(long, value_name = "DURATION", default_value = "30m", value_parser = parse_duration)]
     timeout: Duration,
@@ -122,6 +125,15 @@ pub(super) struct Inspect {
     /// Also write the objects that were read, without their secrets, to a new file
     #[arg(long, value_name = "FILE")]
     evidence: Option<PathBuf>,
+    #[command(flatten)]
+    acceptance: Acceptance,
+}
+
+#[derive(Debug, Args)]
+struct Acceptance {
+    /// Let new nodes differ from the running ones in this setting, as inspect names it; may be repeated
+    #[arg(long, value_name = "SETTING")]
+    accept: Vec<String>,
 }
 
 impl Adopt {
@@ -149,12 +161,18 @@ fn backend(
     administrator: &Administrator,
     kubeconfig: Option<&Path>,
     lifetime: Duration,
+    acceptance: &Acceptance,
 ) -> Result<Backend, config::Error> {
     let management = match kubeconfig {
         Some(path) => Some(Management::open(path).map_err(|error| config::Error(format!("{error:#}")))?),
         None => None,
     };
-    Ok(Backend { cloud: administrator.session(&[])?, management, lifetime })
+    Ok(Backend {
+        cloud: administrator.session(&[])?,
+        management,
+        lifetime,
+        accepted: acceptance.accept.clone(),
+    })
 }
 
 fn refused(error: anyhow::Error) -> Error {
@@ -171,10 +189,12 @@ impl Inspect {
             .into());
         }
         let administrator = Administrator::find(common, "the inspection")?;
-        let backend = backend(&administrator, self.kubeconfig.as_deref(), LIFETIME)?;
+        let backend = backend(&administrator, self.kubeconfig.as_deref(), LIFETIME, &self.acceptance)?;
         let sources = Sources { magnum: administrator.service("Magnum", self.from.as_deref())?, backend };
-        let evidence = administrator.runtime()?.block_on(sources.read(&self.clusters)).map_err(refused)?;
-        let summary = Summary::of(&evidence);
+        let examined = administrator.runtime()?.block_on(sources.read(&self.clusters)).map_err(refused)?;
+        let (evidence, reports): (Vec<_>, _) =
+            examined.into_iter().map(|one| (one.evidence, one.report)).unzip();
+        let summary = Summary::of(reports);
         output.print(&summary, &summary.text())?;
         if let Some(path) = &self.evidence {
             let text = serde_json::to_string_pretty(&evidence).map_err(std::io::Error::from);
@@ -188,6 +208,9 @@ impl Inspect {
 impl Handover {
     fn run(&self, step: Step, backup: Option<Backup>, common: &Common, output: Output) -> Result<u8, Error> {
         let usage = |message: &str| config::Error(message.to_owned());
+        if matches!(step, Step::GoBack | Step::Commit) && !self.acceptance.accept.is_empty() {
+            return Err(usage("--accept has an effect only with inspect, hold and manage").into());
+        }
         let command = shlex::split(&self.magnum_python).filter(|words| !words.is_empty());
         let command = command.ok_or_else(|| usage("--magnum-python is empty, or has an unclosed quote"))?;
         if self.timeout.max(self.settle) > MAX_WAIT {
@@ -199,7 +222,7 @@ impl Handover {
             step,
             magnum: MagnumHost { command, config_files: self.magnum_config.clone() },
             members: Members(administrator.service("Jeroboam", self.to.as_deref())?),
-            backend: backend(&administrator, self.kubeconfig.as_deref(), lifetime)?,
+            backend: backend(&administrator, self.kubeconfig.as_deref(), lifetime, &self.acceptance)?,
             backup,
             is_plan: self.plan,
             settle: self.settle,

@@ -12,7 +12,7 @@ use testkit::backend::{
     magnum::{Machine, MagnumCluster, OWNER_ANNOTATION},
 };
 
-use super::{list, read_recording, revive_spec};
+use super::{complete, control_plane, list, read_recording, revive_spec};
 
 pub(super) const NAME: &str = MagnumCluster::RELEASE;
 /// The end of the name of a worker that got no server.
@@ -112,13 +112,11 @@ impl Controllers {
             balancer["members"][0]["protocol_port"] = port.into();
             (cluster, cloud.resources.list("images")[0]["id"].clone())
         });
-        let recorded = recording(&cluster, &image, port);
+        let mut recorded = recording(&cluster, &image, port);
+        complete(&mut recorded);
         let mut saved = json!({"cluster": recorded["cluster"], "groups": recorded["groups"]});
         saved["cluster"]["stack_id"] = NAME.into();
         saved["cluster"]["user_id"] = "demo".into();
-        for row in ["/cluster", "/groups/0", "/groups/1"] {
-            saved.pointer_mut(row).unwrap()["created_at"] = "2025-03-04T05:06:07+00:00".into();
-        }
         let management = Kubernetes::default();
         let workload = Kubernetes::default();
         let rows = Rows::Live;
@@ -133,7 +131,7 @@ impl Controllers {
             foreign: Vec::new(),
         };
         new.fill_management(list(&recorded["objects"]));
-        new.fill_workload();
+        new.fill_workload(&recorded);
         new.reconcile();
         new
     }
@@ -178,14 +176,13 @@ impl Controllers {
         );
     }
 
-    fn fill_workload(&mut self) {
+    fn fill_workload(&mut self, recorded: &Value) {
         self.workload.set_nodes(&[]);
         self.cluster.machines.clone().iter().for_each(|machine| self.register(machine));
-        let configuration = json!({"ClusterConfiguration": "apiVersion: kubeadm.k8s.io/v1beta4"});
-        self.workload.set(&format!("{SYSTEM}/configmaps/kubeadm-config"), json!({"data": configuration}));
         self.workload.set(&format!("{SYSTEM}/configmaps/kubelet-config"), json!({}));
-        let pod = json!({"spec": {"containers": [{"command": ["kube-apiserver"]}]}});
-        self.workload.set(&format!("{SYSTEM}/pods/kube-apiserver-{}", self.cluster.machines[0].name), pod);
+        for (path, object) in control_plane(recorded) {
+            self.workload.set(&path, object);
+        }
     }
 
     /// Adds a ready Node with a pod of the tenant.

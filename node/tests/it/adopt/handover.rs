@@ -5,6 +5,7 @@ use std::{
     collections::BTreeSet,
     fs,
     net::Ipv4Addr,
+    path::{Path, PathBuf},
     process::{Output, Stdio},
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
@@ -12,11 +13,13 @@ use std::{
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
+use certificates::{CertificateAuthority, Request};
 use http::{Method, Response, request::Parts};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
+use raft::platform::{OsWallClock, WallClock as _};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::{
@@ -244,7 +247,17 @@ pub(super) struct Handover {
 fn start_member(directory: &TempDir, identity: &str) -> Member {
     let mut member = Member::new(directory.path());
     let keyring = secrets::Keyring::generate().unwrap();
+    let now_ms = OsWallClock.now_ms();
+    let request =
+        Request { name: "members".to_owned(), names: vec!["127.0.0.1".to_owned()], now_ms, valid: WAIT };
+    let issued = CertificateAuthority::new("test", now_ms).unwrap().issue(&request).unwrap();
+    let address = format!("127.0.0.1:{}", crate::free_port());
+    for key in ["autoscaler.listen", "autoscaler.advertise"] {
+        member.set(key, &address);
+    }
     let files = [
+        ("autoscaler.tls_certificate", issued.certificate_pem.as_str()),
+        ("autoscaler.tls_key", issued.key.pem()),
         ("api.tokens", TOKENS),
         ("drivers.openstack.password_file", PASSWORD),
         ("secrets.key_file", keyring.text().unwrap()),
@@ -352,7 +365,37 @@ impl Handover {
         assert!(result.is_ok(), "{result:?}: {last}");
     }
 
-    pub(super) fn backups(&self) -> Vec<std::path::PathBuf> {
+    /// Stops the member, and starts it again after `edit`.
+    pub(super) fn restart(&mut self, edit: impl FnOnce(&mut Member)) {
+        self.member.kill();
+        edit(&mut self.member);
+        self.member.start(&[]);
+        self.member.status();
+        self.until("GET /v1/clusters", &Value::Null, |answer| answer.status == 200);
+    }
+
+    pub(super) fn save_backup(&self, name: &str) -> PathBuf {
+        let path = self.directory.path().join(name);
+        crate::said(&self.member.ask(&["backup", "save", path.to_str().unwrap()]));
+        path
+    }
+
+    pub(super) fn restore(&mut self, backup: &Path) {
+        self.restart(|member| {
+            fs::remove_dir_all(&member.data).unwrap();
+            crate::said(&member.ask(&[
+                "backup",
+                "restore",
+                backup.to_str().unwrap(),
+                "--peer",
+                &member.peer,
+            ]));
+        });
+        self.state().stage.clear();
+    }
+
+    /// Returns those that a commit has saved.
+    pub(super) fn backups(&self) -> Vec<PathBuf> {
         let paths = fs::read_dir(self.directory.path()).unwrap().map(|entry| entry.unwrap().path());
         paths.filter(|path| path.extension().is_some_and(|extension| extension == "backup")).collect()
     }

@@ -20,7 +20,7 @@ const UUID: &str = MagnumCluster::UUID;
 
 /// Returns the report of a step that has succeeded.
 #[track_caller]
-fn said(output: &Output) -> String {
+pub(super) fn said(output: &Output) -> String {
     assert!(output.status.success(), "{output:?}");
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
@@ -49,7 +49,7 @@ impl Handover {
         lines
     }
 
-    fn stage(&self) -> Value {
+    pub(super) fn stage(&self) -> Value {
         self.send(&format!("GET /v1/jeroboam/adoptions/{UUID}"), &Value::Null).body["stage"].take()
     }
 
@@ -58,13 +58,13 @@ impl Handover {
     }
 
     /// Returns the requests that have changed the cloud since the last call.
-    fn cloud_changes(&self) -> Vec<String> {
+    pub(super) fn cloud_changes(&self) -> Vec<String> {
         let requests = self.state().old.backend.cloud(|cloud| cloud.faults.take_requests());
         requests.into_iter().filter(|request| request.changes()).map(|request| request.line).collect()
     }
 
     /// Resizes the cluster through the member, and boots the new server.
-    fn add_worker(&mut self) {
+    pub(super) fn add_worker(&mut self) {
         let resized =
             self.send(&format!("POST /v1/clusters/{UUID}/actions/resize"), &json!({"node_count": 3}));
         assert_eq!(resized.status, 202, "{}", resized.body);

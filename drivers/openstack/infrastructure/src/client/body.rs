@@ -117,8 +117,12 @@ impl Client<'_> {
                 })
             }
             Role::Server(node_id) => {
+                let mut hints = node?.hints.clone();
                 if let Some(group) = id(&Role::ServerGroup(node_id.group.clone())) {
-                    rest["os:scheduler_hints"] = json!({"group": group});
+                    hints.insert("group".to_owned(), group.into());
+                }
+                if !hints.is_empty() {
+                    rest["os:scheduler_hints"] = json!(hints);
                 }
                 let boot_volume = id(&Role::BootVolume(node_id.clone()));
                 let data_volume = id(&Role::DataVolume(node_id.clone()));

@@ -71,6 +71,30 @@ pub(crate) enum Action {
     },
 }
 
+impl Action {
+    /// Says what happens to the resource, after "would".
+    pub(crate) fn effect(&self) -> &'static str {
+        match self {
+            Self::Create(_) => "be created",
+            Self::Delete => "be deleted",
+            Self::Stop => "be stopped",
+            Self::ClearRoutes => "lose its routes",
+            Self::AddRules(_) => "get further rules",
+            Self::DeleteRule(_) => "lose a rule",
+            Self::AttachSubnet(_) => "get an interface on the subnet",
+            Self::DetachSubnet(_) => "lose its interface on the subnet",
+            Self::SetGateway(_) => "get a gateway",
+            Self::SetGroups(_) => "get a security group",
+            Self::SetAddressPair(_) => "get an allowed address pair",
+            Self::AddListener { .. } => "get a listener",
+            Self::AddPool { .. } => "get a pool",
+            Self::AddMonitor { .. } => "get a health monitor",
+            Self::Associate(_) => "be associated with its port",
+            Self::SetMembers { .. } => "get the masters as its members",
+        }
+    }
+}
+
 /// An action, and the entry that it is for.
 #[derive(Debug)]
 pub(crate) struct Call {

@@ -2,14 +2,18 @@
 
 use anyhow::{Result, bail};
 use model::cluster::adoption::Stage;
+use openstack_client::nova;
 
 use super::{Applied, Position};
-use crate::tools::adopt::procedure::Run;
+use crate::tools::adopt::{cloud, procedure::Run};
 
 impl Run<'_> {
     pub(super) async fn commit(&self, position: &Position) -> Applied {
         match position.stage() {
             Some(Stage::Managed | Stage::Committing | Stage::Committed) => {
+                self.remove_controllers(position).await?
+            }
+            Some(Stage::Held) if self.was_committed(position).await? => {
                 self.remove_controllers(position).await?
             }
             Some(Stage::Deletable) if position.rows.is_some() => self.save_backup().await?,
@@ -20,7 +24,7 @@ impl Run<'_> {
         if position.rows.is_some() {
             let discard = async {
                 // A restored database of Magnum may have it again.
-                self.procedure.magnum.withdraw(self.uuid).await?;
+                self.procedure.magnum.withdraw(self.uuid, position.is_stack()).await?;
                 self.procedure.magnum.discard(self.uuid).await
             };
             self.act("discard Magnum's rows and keys", discard).await?;
@@ -46,10 +50,27 @@ impl Run<'_> {
         }
     }
 
+    /// Whether a held cluster has been committed before, by members that have since been restored. Magnum and
+    /// Cluster API then know it no more, but its servers exist.
+    pub(super) async fn was_committed(&self, position: &Position) -> Result<bool> {
+        let Some(record) = &position.record else { return Ok(false) };
+        if position.rows.is_some() || position.is_stack() || self.controllers(position).await?.is_some() {
+            return Ok(false);
+        }
+        // An upgrade may have replaced every server that the records know.
+        let cloud = &self.procedure.backend.cloud;
+        for id in &record.servers {
+            if nova::server(cloud, id).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        cloud::has_marked_server(cloud, self.uuid).await
+    }
+
     async fn remove_controllers(&self, position: &Position) -> Result<()> {
         let controllers = self.controllers(position).await?;
         let stage = position.stage();
-        if stage == Some(Stage::Managed) {
+        if matches!(stage, Some(Stage::Held | Stage::Managed)) {
             match &controllers {
                 Some(controllers) => {
                     if let Some(reason) = self.disturbance(position, controllers).await? {

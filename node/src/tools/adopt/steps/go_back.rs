@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use adoption::foreign::cluster_api::Machine;
+use adoption::{description::AUTOSCALER, foreign::cluster_api::Machine};
 use anyhow::{Context as _, Result, bail};
 use model::cluster::adoption::Stage;
 
@@ -54,6 +54,12 @@ impl Run<'_> {
                 self.drop_records().await?;
                 return Ok(None);
             }
+            Some(Stage::Held) if self.was_committed(position).await? => {
+                return Ok(Some(
+                    "only these records of it are left, as after a restore from before its commit; run `jeroboam \
+                     adopt commit`",
+                ));
+            }
             None if !position.is_withdrawn() => return Ok(None),
             _ => {}
         }
@@ -87,7 +93,10 @@ impl Run<'_> {
         } else if let Some(controllers) = &controllers
             && controllers.is_ours()
         {
-            self.act("let the old controllers resume", controllers.resume()).await?;
+            self.resume(position, controllers).await?;
+        }
+        if let Some(controllers) = controllers.as_ref().filter(|_| position.is_withdrawn()) {
+            self.check_leftovers(position, controllers).await?;
         }
         if position.is_withdrawn() {
             let restore = self.procedure.magnum.restore(self.uuid, &sizes);
@@ -97,6 +106,50 @@ impl Run<'_> {
             self.drop_records().await?;
         }
         Ok(None)
+    }
+
+    async fn resume(&self, position: &Position, controllers: &Controllers<'_>) -> Result<()> {
+        self.delete_autoscaler(position, controllers).await?;
+        self.act("let the old controllers resume", controllers.resume()).await
+    }
+
+    /// It holds the Lease that the old autoscaler needs. A cluster whose API is down must still be able to go
+    /// back, because Cluster API may repair it.
+    async fn delete_autoscaler(&self, position: &Position, controllers: &Controllers<'_>) -> Result<()> {
+        let workload = self.procedure.backend.connect(&position.backend_name, &controllers.objects)?;
+        match workload.has_autoscaler().await {
+            Ok(true) => self.act("delete the members' autoscaler", workload.delete_autoscaler()).await?,
+            Ok(false) => {}
+            Err(error) => self.note(format!(
+                "its API cannot be read ({error:#}); delete the Deployment {AUTOSCALER} in kube-system, if it has \
+                 one"
+            )),
+        }
+        Ok(())
+    }
+
+    /// The owner may have applied its autoscaler just before it saw the return. And members that were restored
+    /// know nothing of the workers that they had added before.
+    async fn check_leftovers(&self, position: &Position, controllers: &Controllers<'_>) -> Result<()> {
+        if self.procedure.is_plan {
+            return Ok(());
+        }
+        self.delete_autoscaler(position, controllers).await?;
+        let workload = self.procedure.backend.connect(&position.backend_name, &controllers.objects)?;
+        // The note on the autoscaler has named a silent API.
+        for node in workload.nodes().await.unwrap_or_default() {
+            let is_known =
+                |id: &str| position.record.iter().flat_map(|record| &record.servers).any(|known| known == id);
+            let is_of_cluster_api = node.name.starts_with(&format!("{}-", position.backend_name));
+            if let Some(server) = node.server().filter(|id| !is_of_cluster_api && !is_known(id)) {
+                self.note(format!(
+                    "the Node {} is in no record, and keeps running; drain it, and delete its server {server} with \
+                     its port and volumes",
+                    node.name
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// Once the return has begun, neither Magnum nor the members would serve the tenant until Cluster API has
@@ -138,7 +191,7 @@ impl Run<'_> {
             }
         }
         if controllers.is_ours() {
-            self.act("let the old controllers resume", controllers.resume()).await?;
+            self.resume(position, controllers).await?;
         }
         self.drain_added_workers(position, record, controllers).await?;
         let controllers = self.require_controllers(position).await?;

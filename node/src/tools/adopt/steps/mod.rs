@@ -58,7 +58,10 @@ impl Run<'_> {
         let (name, backend_name) = match (&rows, &record) {
             (Some(rows), _) => (rows.fields.name.as_str(), rows.fields.stack_id.as_str()),
             (None, Some(record)) => (record.name.as_str(), record.stack_id.as_str()),
-            (None, None) => bail!("neither Magnum nor Jeroboam has this cluster"),
+            (None, None) => bail!(
+                "neither Magnum nor Jeroboam has this cluster; if the members were restored from before its \
+                 adoption, restore the backup that its commit has saved"
+            ),
         };
         self.name(name);
         let backend_name = backend_name.to_owned();

@@ -1,6 +1,6 @@
 //! `hold` and `manage`.
 
-use adoption::{Driver, Obstacle, Originals, Verdict, foreign::openstack::MagnumCluster};
+use adoption::{Driver, Obstacle, Originals, Verdict, foreign::Objects};
 use anyhow::{Context as _, Result, anyhow, bail};
 use model::cluster::adoption::Stage;
 use openstack_client::nova;
@@ -8,11 +8,10 @@ use serde_json::Value;
 
 use super::{Applied, Position};
 use crate::tools::adopt::{
-    backend::evidence_of,
-    cloud,
     controllers::Controllers,
+    examination::{Candidate, Examination},
     magnum_host::Rows,
-    procedure::{Run, Step},
+    procedure::{Procedure, Run, Step},
 };
 
 impl Run<'_> {
@@ -34,10 +33,10 @@ impl Run<'_> {
             }
             Some(_) => return Ok(None),
         }
-        let rows = position
-            .rows
-            .as_ref()
-            .context("Magnum no longer has it; drop its records with `jeroboam adopt go-back`")?;
+        let rows = position.rows.as_ref().context(
+            "Magnum no longer has it; if the members were restored from before its commit, run `jeroboam \
+                 adopt commit`, and otherwise drop its records with `jeroboam adopt go-back`",
+        )?;
         self.import(rows, "store its records and keys as held").await?;
         if position.is_stack() {
             self.withdraw(position).await?;
@@ -96,7 +95,11 @@ impl Run<'_> {
         if position.rows.is_none() || position.is_withdrawn() {
             return Ok(());
         }
-        self.act("move its rows out of Magnum's tables", self.procedure.magnum.withdraw(self.uuid)).await
+        self.act(
+            "move its rows out of Magnum's tables",
+            self.procedure.magnum.withdraw(self.uuid, position.is_stack()),
+        )
+        .await
     }
 
     /// Stops Magnum first, because its drivers write the objects that are paused next.
@@ -159,49 +162,24 @@ impl Run<'_> {
 
     /// Inspects the cluster, and returns the request that holds it.
     async fn describe(&self, rows: &Rows) -> Result<Value> {
-        let mut evidence = evidence_of(&rows.cluster);
-        for group in &rows.groups {
-            evidence.add_group(group);
+        let Procedure { members, backend, magnum, .. } = self.procedure;
+        let template = members.template(rows.fields.cluster_template_id.as_str()).await;
+        let candidate = Candidate { cluster: rows.cluster.clone(), groups: rows.groups.clone(), template };
+        let Examination { evidence, report, request } =
+            backend.examine(&candidate, candidate.evidence()).await;
+        if report.verdict == Verdict::Refused {
+            bail!("the inspection refuses it: {}", reasons(&report.obstacles));
         }
-        let objects = self.procedure.backend.read(&mut evidence).await;
-        let report = adoption::inspect(&evidence);
-        let driver = match report.driver {
-            Some(driver) if report.verdict != Verdict::Refused => driver,
-            _ => bail!("the inspection refuses it: {}", reasons(&report.obstacles)),
-        };
         for note in report.notes {
             self.note(note);
         }
-        let mut originals = Originals {
-            cluster: rows.cluster.clone(),
-            groups: rows.groups.clone(),
-            objects,
-            ..Originals::default()
-        };
-        if driver == Driver::Heat {
-            originals.ca = self.procedure.magnum.ca(&rows.fields).await?;
-        } else {
-            self.read_inheritance(&rows.fields, &mut originals).await?;
+        if let Some(request) = request {
+            return Ok(request);
         }
-        Ok(adoption::import_request(&evidence, driver, &originals)?)
-    }
-
-    /// Adds the settings, files and keys that new nodes need, and that the inspection does not read.
-    async fn read_inheritance(&self, cluster: &MagnumCluster, originals: &mut Originals) -> Result<()> {
-        let backend = &self.procedure.backend;
-        let name = cluster.backend_name().unwrap_or_default();
-        let master = originals.objects.master_nodes().first().copied().unwrap_or_default().to_owned();
-        let workload = backend.connect(name, &originals.objects)?;
-        workload.read_settings(&master, originals).await.context("its API")?;
-        let credential = backend.management(name)?.read_secrets(&mut originals.objects).await;
-        originals.credential = credential.context("the management cluster")?;
-        originals.public_key = cloud::public_key(&backend.cloud, cluster).await?;
-        if let Some(keypair) = cluster.keypair.get()
-            && originals.public_key.is_none()
-        {
-            self.note(format!("its key pair {keypair} no longer exists, so new nodes get no SSH key"));
-        }
-        Ok(())
+        // A stack is not rehearsed, and only Magnum has its CA.
+        let originals =
+            Originals { ca: magnum.ca(&rows.fields).await?, ..candidate.originals(Objects::default()) };
+        Ok(adoption::import_request(&evidence, Driver::Heat, &originals)?)
     }
 }
 
