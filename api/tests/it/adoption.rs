@@ -398,7 +398,7 @@ async fn stages_follow_in_their_order_and_only_if_the_cloud_matches() {
     assert!(site.advance("managed").await.is(409).text.contains("the router is missing"));
     assert!(site.advance("sold").await.is(400).text.contains("stage must be one of"));
     site.import(&site.request()).await.is(200);
-    for stage in ["committing", "committed", "deletable", "returned"] {
+    for stage in ["committed", "deletable", "returned"] {
         assert!(
             site.advance(stage).await.is(409).text.contains(&format!("is held, and cannot become {stage}"))
         );

@@ -8,13 +8,15 @@ use model::{
     cluster::{
         Cluster,
         adoption::{Need, Stage},
+        finding::Code,
+        obstacle::Obstacle,
         query,
         resync::Findings,
     },
     command::AdoptionMove,
-    id::{ClusterId, OperationId},
+    id::{ClusterId, MemberId, OperationId},
     ledger, nodegroup, ownership,
-    peer::{ObserveClusterRequest, method},
+    peer::{ObserveClusterRequest, Obstacles, method},
 };
 use prost::Message as _;
 use schemars::JsonSchema;
@@ -131,17 +133,8 @@ pub(crate) async fn advance(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, 
     let before = AdoptionResponse::of(call, &*view, cluster.id)?;
     let owner = ownership::query::of(&*view, cluster.id)?.and_then(|row| row.owner());
     drop(view);
-    if before.origin.stage == Stage::Held.word() && matches!(stage, Stage::Managed | Stage::Deletable) {
-        let owner = owner.ok_or_else(|| Error::busy("the cluster has no owner yet"))?;
-        let request = ObserveClusterRequest { cluster: cluster.id }.encode_to_vec();
-        let response = call.app.handle.call(owner, method::SURVEY, request.into(), call.deadline).await?;
-        let Findings { notes, .. } = Findings::decode(response).map_err(Error::internal)?;
-        if !notes.is_empty() {
-            return Err(Error::class(
-                Class::Conflict,
-                format!("the members see the cloud differently: {:.2000}", notes.join("; ")),
-            ));
-        }
+    if before.origin.stage == Stage::Held.word() {
+        check_departure(call, cluster.id, owner, stage).await?;
     }
     let command =
         AdoptionMove { id: cluster.id, stage: stage.into(), operation: OperationId::new(call.uuid()) };
@@ -154,6 +147,39 @@ pub(crate) async fn advance(call: &Call<'_>) -> Result<Reply<AdoptionResponse>, 
         Err(_) => AdoptionResponse { origin: Origin { stage: stage.word(), ..before.origin }, ..before },
     };
     Reply::json(&response)
+}
+
+/// Asks the owner of a held cluster whether that may enter `stage`.
+async fn check_departure(
+    call: &Call<'_>,
+    cluster: ClusterId,
+    owner: Option<MemberId>,
+    stage: Stage,
+) -> Result<(), Error> {
+    let ask = async |method| {
+        let owner = owner.ok_or_else(|| Error::busy("the cluster has no owner yet"))?;
+        let request = ObserveClusterRequest { cluster }.encode_to_vec();
+        Ok::<_, Error>(call.app.handle.call(owner, method, request.into(), call.deadline).await?)
+    };
+    let objection = match stage {
+        Stage::Managed | Stage::Deletable => {
+            let Findings { notes, .. } =
+                Findings::decode(ask(method::SURVEY).await?).map_err(Error::internal)?;
+            (!notes.is_empty())
+                .then(|| format!("the members see the cloud differently: {:.2000}", notes.join("; ")))
+        }
+        // Only a restore leaves a held cluster to commit. A command that was given another Magnum and another
+        // management cluster would believe the same.
+        Stage::Committing => {
+            let found = Obstacles::decode(ask(method::OBSTACLES).await?).map_err(Error::internal)?;
+            let is_conflict =
+                |obstacle: &Obstacle| obstacle.code.as_deref() == Some(Code::AdoptionConflict.word());
+            let conflict = found.obstacles.into_iter().find(is_conflict);
+            conflict.map(|conflict| format!("cluster {cluster} is held, and {}", conflict.reason))
+        }
+        _ => None,
+    };
+    objection.map_or(Ok(()), |message| Err(Error::class(Class::Conflict, message)))
 }
 
 /// Deletes the application credential of a cluster whose deletion has been accepted. Only its creator or an

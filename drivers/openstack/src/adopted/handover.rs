@@ -4,6 +4,7 @@ use drivers_core::{DesiredCluster, Error, provision::Condition};
 use infrastructure::{Entry, Role};
 use model::cluster::{
     adoption::{Need, Stage},
+    finding::Code,
     obstacle::{Obstacle, Reach},
     resync::Findings,
 };
@@ -11,7 +12,7 @@ use model::cluster::{
 use super::stack;
 use crate::{
     base::{settings::Settings, stage, text::summary},
-    kubernetes::control,
+    kubernetes::{api::Api, control},
     owner::OwnedCluster,
     records::{rows, slot::Slot, state::State},
 };
@@ -24,6 +25,15 @@ pub(crate) async fn obstacles(settings: &Settings, desired: &DesiredCluster) -> 
     let mut obstacles = Vec::new();
     if let Some(reason) = control::conflict(settings, desired, &state).await? {
         obstacles.push(Obstacle { reason, ..Obstacle::default() });
+    }
+    // This stops only a commit, because a held cluster accepts no other change.
+    if stage::of(desired) == Some(Stage::Held)
+        && state.config.is_some()
+        && control::has_other_owner(&Api::new(settings, desired, &state).await?).await?
+    {
+        let reason = "Cluster API still works on it".to_owned();
+        let code = Some(Code::AdoptionConflict.word().to_owned());
+        obstacles.push(Obstacle { reason, code, ..Obstacle::default() });
     }
     let inherited = state.slots.values().filter(|slot| slot.serving().machine.is_inherited);
     let names = summary(inherited.map(Slot::name), ", ");

@@ -49,6 +49,16 @@ pub(crate) async fn conflict(
     Ok(Some(format!("the cluster is frozen, because {cause}; {remedy}")))
 }
 
+/// Whether Cluster API has worked on a master since its last pause, or was never paused.
+pub(crate) async fn has_other_owner(api: &Api<'_>) -> Result<bool, Error> {
+    let is_foreign = |object: &Value| {
+        let Node { metadata, .. } = lenient::read(object);
+        Some(metadata.annotation(OWNER_ANNOTATION).is_some_and(|owner| owner != OWNER))
+    };
+    let call = list_all(&api.client, MASTERS, FIELDS, is_foreign);
+    Ok(with_timeout(limit::LOOK, "list the masters", call).await?.contains(&true))
+}
+
 /// Whether no other controller can get the cluster any more.
 pub(crate) fn is_final(desired: &DesiredCluster) -> bool {
     stage::of(desired).is_none_or(|stage| stage == Stage::Committed)

@@ -145,15 +145,17 @@ async fn fill(
 /// Stores for the autoscaler what a new node of each group would be.
 pub(crate) async fn record_shapes(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
     let desired = owned.desired;
-    let mut stored = std::mem::take(&mut owned.state.head.shapes);
+    let mut shapes = BTreeMap::new();
     for group in desired.groups.iter().filter(|group| is_of_workers(group) && !group.leaves()) {
         let prefix = groups::prefix(group);
-        let Some(mut shape) = find_shape(owned, group, stored.remove(&prefix)).await? else { continue };
+        let stored = owned.state.head.shapes.get(&prefix).cloned();
+        let Some(mut shape) = find_shape(owned, group, stored).await? else { continue };
         let labels = groups::active_labels(desired, group);
         let resources = labels::NODE_RESOURCES.list(&labels)?.into_iter().filter_map(labels::resource);
         shape.resources = resources.map(|(name, amount)| (name.to_owned(), amount)).collect();
-        owned.state.head.shapes.insert(prefix, shape);
+        shapes.insert(prefix, shape);
     }
+    owned.state.head.shapes = shapes;
     Ok(())
 }
 

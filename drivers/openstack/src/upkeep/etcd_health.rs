@@ -24,16 +24,12 @@ pub(super) async fn check(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result
         let end = condition::expiry(&response.as_ref().ok()?.certificate, wall_ms)?;
         Some(Code::CertificateExpiring.text(&format!("that of {} {end}", slot.name())))
     });
-    let unrenewed = masters.iter().zip(&responses).find_map(|(slot, response)| {
-        let certificate = &response.as_ref().ok().filter(|_| slot.machine.is_inherited)?.certificate;
-        let end = condition::expiry_within(ADOPTED_WARNING_DAYS, certificate, wall_ms)?;
-        let remedy = if control::is_final(owned.desired) {
-            "replace that master"
-        } else {
-            "ask the operator to commit the adoption and then replace that master, or to go back"
-        };
-        Some(format!("the certificate of {} {end}, and nothing renews it; {remedy}", slot.name()))
+    let of_inherited = masters.iter().zip(&responses).filter(|(slot, _)| slot.machine.is_inherited);
+    let is_final = control::is_final(owned.desired);
+    let mut warnings = of_inherited.filter_map(|(slot, response)| {
+        unrenewed(&slot.name(), &response.as_ref().ok()?.certificate, wall_ms, is_final)
     });
+    let unrenewed = warnings.next();
     // Any member can list them all.
     let Some(listed) = responses.into_iter().reduce(Result::or) else { return Ok(()) };
     let addresses = listed?.addresses;
@@ -61,6 +57,17 @@ pub(super) async fn check(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result
     Ok(())
 }
 
+/// Warns of the certificate of a master that Cluster API has booted, and would have replaced in time.
+fn unrenewed(master: &str, certificate: &str, wall_ms: u64, is_final: bool) -> Option<String> {
+    let end = condition::expiry_within(ADOPTED_WARNING_DAYS, certificate, wall_ms)?;
+    let remedy = if is_final {
+        "replace that master"
+    } else {
+        "ask the operator to commit the adoption and then replace that master, or to go back"
+    };
+    Some(format!("the certificate of {master} {end}, and nothing renews it; {remedy}"))
+}
+
 /// Returns those of the members' addresses that belong to no master.
 async fn stale_members(state: &State, api: &Api<'_>, addresses: &[String]) -> Result<Vec<String>, Error> {
     let mut stale = addresses.to_vec();
@@ -81,4 +88,32 @@ async fn has_been_removed(session: &Session, slot: &Slot) -> bool {
     let port = slot.port.as_deref().unwrap_or_default();
     matches!(Collection::SERVERS.show(session, server, "").await, Ok(None))
         && matches!(Collection::PORTS.show(session, port, "").await, Ok(None))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use certificates::{CertificateAuthority, Client};
+
+    use super::*;
+
+    const DAY_MS: u64 = 86_400_000;
+
+    #[test]
+    fn an_inherited_master_is_named_90_days_ahead_with_the_remedy_of_its_stage() {
+        let now_ms = 1_800_000_000_000;
+        let valid = Duration::from_millis(365 * DAY_MS);
+        let client = Client { name: "etcd".to_owned(), organization: "etcd".to_owned(), now_ms, valid };
+        let issued = CertificateAuthority::new("ca", now_ms).unwrap().issue_client(&client).unwrap();
+        let after =
+            |days: u64, is_final| unrenewed("m", &issued.certificate_pem, now_ms + days * DAY_MS, is_final);
+        assert_eq!(after(274, false), None);
+        let managed = after(277, false).unwrap();
+        assert!(managed.contains("expires in 8") && managed.ends_with("or to go back"), "{managed}");
+        assert_eq!(
+            after(366, true).unwrap(),
+            "the certificate of m has expired, and nothing renews it; replace that master"
+        );
+    }
 }

@@ -45,6 +45,15 @@ fn a_committed_cluster_survives_each_older_backup_and_returns_with_any_that_has_
 }
 
 #[test]
+fn the_members_commit_no_held_cluster_that_cluster_api_runs() {
+    let site = Handover::new();
+    said(&site.run("hold chart"));
+    let refused = site.send(&format!("POST /v1/jeroboam/adoptions/{UUID}"), &json!({"stage": "committing"}));
+    assert!(refused.body.to_string().contains("Cluster API still works on it"), "{}", refused.body);
+    assert_eq!((refused.status, site.stage()), (409, json!("held")));
+}
+
+#[test]
 fn a_managed_cluster_goes_back_after_a_restore_and_the_forgotten_worker_is_named() {
     let mut site = Handover::new();
     let before_hold = site.save_backup("before-hold");
