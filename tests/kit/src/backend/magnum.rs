@@ -113,6 +113,27 @@ impl MagnumCluster {
     /// The address from which its nodes reach its floating IP.
     pub const ROUTER_ADDRESS: &str = "192.0.2.254";
 
+    /// Describes another cluster, whose resources are in the cloud already. It cannot add a machine. The keys
+    /// are those of its API, etcd, the front proxy and the service accounts.
+    pub fn existing(keys: [Authority; 4], host: String, machines: Vec<Machine>) -> Self {
+        let [ca, etcd, front_proxy, accounts] = keys;
+        let (virtual_ip, shared, hardware, external_network) = Default::default();
+        let booted = machines.len();
+        Self {
+            ca,
+            etcd,
+            front_proxy,
+            accounts,
+            host,
+            virtual_ip,
+            machines,
+            shared,
+            hardware,
+            external_network,
+            booted,
+        }
+    }
+
     /// Creates it without nodes, but with a Service's load balancer. The cloud needs the network `public`,
     /// the image and the flavor.
     pub fn create(cloud: &mut Cloud, [image, flavor]: [&str; 2], now: Duration) -> Result<Self, Error> {

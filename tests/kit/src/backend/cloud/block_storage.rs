@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::{
     Cloud, CloudRequest,
     Service::{Cinder, Nova},
+    hypervisors::list_zones,
     response::Reply,
     text,
 };
@@ -20,7 +21,7 @@ use crate::backend::{
 pub(super) const PROJECT_KEY: &str = "os-vol-tenant-attr:tenant_id";
 /// Gigabytes that all volumes may have together, by default.
 const QUOTA: u64 = 1000;
-/// The only volume type.
+/// The only volume type, unless a test lists `volume_types`. The first of those is the default.
 const TYPE: &str = "fast";
 /// The user message for a volume whose creation failed.
 const NO_BACKEND: &str = "schedule allocate volume:Could not find any available weighted backend.";
@@ -118,17 +119,30 @@ impl Cloud {
                     |(name, limit): (&&str, &u64)| (name.to_string(), json!({"limit": limit, "in_use": 0}));
                 looked(json!({"quota_set": self.quotas.iter().map(unused).collect::<Value>()}))
             }
-            ("GET", ["os-availability-zone"]) => self.list_zones(),
+            ("GET", ["os-availability-zone"]) => match &self.volume_zones {
+                Some(zones) => list_zones(zones.iter().map(String::as_str)),
+                None => list_zones(self.zones.keys().copied()),
+            },
             _ => return None,
         })
     }
 
     fn create_volume(&mut self, request: &CloudRequest, used: u64, quota: u64) -> Reply {
         let spec = &request.body["volume"];
-        let kind = spec["volume_type"].as_str().unwrap_or(TYPE);
+        let mut kinds =
+            Vec::from_iter(self.resources.list("volume_types").iter().map(|kind| text(kind, "name")));
+        if kinds.is_empty() {
+            kinds.push(TYPE);
+        }
+        let kind = spec["volume_type"].as_str().unwrap_or(kinds[0]);
         let size = spec["size"].as_u64().unwrap_or(0);
-        if kind != TYPE {
+        if !kinds.contains(&kind) {
             return Cinder.not_found(&format!("Volume type with name {kind}"));
+        }
+        if let Some(zone) = spec["availability_zone"].as_str()
+            && self.volume_zones.as_ref().is_some_and(|zones| !zones.contains(zone))
+        {
+            return Cinder.error(400, &format!("Availability zone '{zone}' is invalid."));
         }
         if size == 0 {
             return Cinder

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 
 use serde_json::{Value, json};
 
-use super::{Cloud, CloudRequest, Server, Service::Nova, Stack, response::Reply, text};
+use super::{Cloud, CloudRequest, Server, Service::Nova, Stack, identity::has_role, response::Reply, text};
 use crate::backend::{
     Outcome,
     world::{done, looked},
@@ -77,11 +77,15 @@ impl Cloud {
                 }))
             }
             ("GET", ["os-keypairs", name]) => {
+                // Nova's policy lets only an administrator name another user.
+                let is_admin = has_role(caller, "admin");
+                let user =
+                    request.parameter("user_id").filter(|_| is_admin).unwrap_or(text(&caller["user"], "id"));
                 let own = self
                     .resources
                     .list("keypairs")
                     .iter()
-                    .find(|pair| pair["name"] == *name && pair["user_id"] == caller["user"]["id"]);
+                    .find(|pair| pair["name"] == *name && pair["user_id"] == user);
                 own.map_or_else(|| Nova.not_found(name), |pair| looked(json!({"keypair": pair})))
             }
             _ => return None,

@@ -12,6 +12,13 @@ use crate::backend::{
 
 const TASK: &str = "OS-EXT-STS:task_state";
 
+/// A zone counts as available while its hosts are enabled, even if they are down
+/// (`nova/availability_zones.py`).
+pub(super) fn list_zones<'a>(names: impl Iterator<Item = &'a str>) -> Reply {
+    let zones = names.map(|name| json!({"zoneName": name, "zoneState": {"available": true}}));
+    looked(json!({"availabilityZoneInfo": Value::from_iter(zones)}))
+}
+
 impl Cloud {
     /// Selects a host for a member of a server group. The weigher counts only the members that have spawned
     /// (`nova/scheduler/weights/affinity.py`), so simultaneous requests get the same one.
@@ -23,13 +30,6 @@ impl Cloud {
             if group.is_null() { 0 } else { self.resources.list("servers").iter().filter(is_there).count() }
         };
         (0..self.hosts).map(|number| format!("host-{number}")).min_by_key(members)
-    }
-
-    /// A zone counts as available while its hosts are enabled, even if they are down
-    /// (`nova/availability_zones.py`).
-    pub(super) fn list_zones(&self) -> Reply {
-        let zones = self.zones.keys().map(|name| json!({"zoneName": name, "zoneState": {"available": true}}));
-        looked(json!({"availabilityZoneInfo": Value::from_iter(zones)}))
     }
 
     /// The cores of all servers.

@@ -339,7 +339,7 @@ impl Cloud {
     }
 }
 
-fn has_role(token: &Value, name: &str) -> bool {
+pub(super) fn has_role(token: &Value, name: &str) -> bool {
     token["roles"].as_array().into_iter().flatten().any(|role| text(role, "name").eq_ignore_ascii_case(name))
 }
 

@@ -95,6 +95,8 @@ pub struct Cloud {
     pub hosts: usize,
     /// The zones of Nova and Cinder, each with whether it can build a server.
     pub zones: BTreeMap<&'static str, bool>,
+    /// The zones of Cinder, if they are not Nova's. It then refuses any other.
+    pub volume_zones: Option<BTreeSet<String>>,
     /// The ways in which this cloud differs from a plain one.
     pub quirks: BTreeSet<Quirk>,
     /// The address of the next floating IP.

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::{
     Cloud, CloudRequest, Quirk,
     Service::{self, Nova, Octavia},
+    hypervisors::list_zones,
     response::Reply,
     text,
 };
@@ -114,7 +115,7 @@ impl Cloud {
                     "totalServerGroupsUsed": self.used("server_groups"),
                 }}}))
             }
-            ("GET", ["os-availability-zone"]) => self.list_zones(),
+            ("GET", ["os-availability-zone"]) => list_zones(self.zones.keys().copied()),
             ("GET", ["servers", "detail"]) if request.parameter("name").is_none() => {
                 self.resources.execute(request)?
             }
@@ -177,6 +178,7 @@ impl Cloud {
         new["flavor"] =
             json!({"original_name": flavor["name"], "vcpus": flavor["vcpus"], "ram": flavor["ram"]});
         new["group"] = group.clone();
+        new["scheduler_hints"] = body["os:scheduler_hints"].clone();
         new["image"] = json!({"id": server["imageRef"]});
         let reply = self.build("servers", new, "BUILD");
         let id = &reply.0.body["server"]["id"];

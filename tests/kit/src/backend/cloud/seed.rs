@@ -37,6 +37,7 @@ impl Default for Cloud {
             quotas: [].into(),
             hosts: 8,
             zones: [("nova", true)].into(),
+            volume_zones: None,
             quirks: [].into(),
             next_floating_ip: [172, 24, 0, 2].into(),
             transitions: [].into(),

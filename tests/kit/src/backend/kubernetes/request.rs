@@ -52,6 +52,13 @@ const RESOURCES: &[Resource] = &[
         plural: "clusterrolebindings",
     },
     Resource { api_version: "rbac.authorization.k8s.io/v1", kind: "ClusterRole", plural: "clusterroles" },
+    Resource { api_version: "rbac.authorization.k8s.io/v1", kind: "RoleBinding", plural: "rolebindings" },
+    Resource { api_version: "rbac.authorization.k8s.io/v1", kind: "Role", plural: "roles" },
+    Resource {
+        api_version: "addons.cluster.x-k8s.io/v1beta1",
+        kind: "ClusterResourceSet",
+        plural: "clusterresourcesets",
+    },
     Resource {
         api_version: "apiextensions.k8s.io/v1",
         kind: "CustomResourceDefinition",
@@ -107,6 +114,8 @@ pub fn path_of(object: &Value) -> Option<String> {
 #[derive(Clone, Debug)]
 pub(super) struct Target {
     pub(super) resource: &'static Resource,
+    /// That of the path. Both versions of Cluster API name the same objects.
+    pub(super) api_version: String,
     pub(super) namespace: String,
     pub(super) name: String,
     pub(super) subresource: String,
@@ -125,10 +134,11 @@ impl Target {
             _ => (String::new(), rest),
         };
         let part = |index: usize| rest.get(index).map(|part| decoded(part)).unwrap_or_default();
+        let listed = api_version.replace("x-k8s.io/v1beta2", "x-k8s.io/v1beta1");
         let resource = RESOURCES
             .iter()
-            .find(|resource| resource.api_version == api_version && rest.first() == Some(&resource.plural))?;
-        Some(Self { resource, namespace, name: part(1), subresource: part(2) })
+            .find(|resource| resource.api_version == listed && rest.first() == Some(&resource.plural))?;
+        Some(Self { resource, api_version, namespace, name: part(1), subresource: part(2) })
     }
 
     /// Returns an object's key in the store, or the prefix of the keys of a collection.

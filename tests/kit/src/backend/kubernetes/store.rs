@@ -1,7 +1,7 @@
 //! The objects, their resource versions, and watches of their changes.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -14,7 +14,12 @@ use hyper::body::Bytes;
 use serde_json::{Value, json};
 use tokio::{sync::broadcast, time::sleep};
 
-use super::{KubernetesRequest, Node, patch::merge, request::Target, verbs::failure};
+use super::{
+    KubernetesRequest, Node,
+    patch::merge,
+    request::{Resource, Target},
+    verbs::failure,
+};
 
 /// The number of changes that a watch can start or fall behind by.
 const HISTORY: usize = 1024;
@@ -57,6 +62,8 @@ pub struct Kubernetes {
     /// The most items of a page, if the request has a limit. A server may return fewer than that limit, and
     /// the default of two makes small tests need several pages.
     pub page_size: usize,
+    /// The groups of Cluster API that are served as `v1beta2` instead of `v1beta1`. Nothing is converted.
+    pub later_groups: BTreeSet<String>,
     objects: BTreeMap<String, Value>,
     version: u64,
     history: VecDeque<Arc<Change>>,
@@ -70,8 +77,16 @@ impl Default for Kubernetes {
         let objects = BTreeMap::new();
         let history = VecDeque::new();
         let watches = broadcast::Sender::new(HISTORY);
-        let mut new =
-            Self { etcd_failed: false, page_size: 2, objects, version: 0, history, oldest: 0, watches };
+        let mut new = Self {
+            etcd_failed: false,
+            page_size: 2,
+            later_groups: BTreeSet::new(),
+            objects,
+            version: 0,
+            history,
+            oldest: 0,
+            watches,
+        };
         for name in ["default", "kube-system"] {
             new.set(&format!("/api/v1/namespaces/{name}"), json!({}));
         }
@@ -141,6 +156,14 @@ impl Kubernetes {
         self.watches = broadcast::Sender::new(HISTORY);
     }
 
+    /// Returns the API version in which a type is served.
+    pub(super) fn served(&self, resource: &Resource) -> String {
+        match resource.api_version.strip_suffix("/v1beta1") {
+            Some(group) if self.later_groups.contains(group) => format!("{group}/v1beta2"),
+            _ => resource.api_version.to_owned(),
+        }
+    }
+
     pub(super) fn find(&self, target: &Target) -> Option<&Value> {
         self.objects.get(&target.key())
     }
@@ -160,7 +183,7 @@ impl Kubernetes {
         let metadata = json!({"name": name, "namespace": namespace, "uid": uid, "resourceVersion": version});
         merge(
             &mut object,
-            &json!({"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata}),
+            &json!({"apiVersion": self.served(resource), "kind": resource.kind, "metadata": metadata}),
         );
         self.write(target.key(), Some(object.clone()));
         object

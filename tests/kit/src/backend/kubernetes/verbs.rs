@@ -40,6 +40,7 @@ impl Kubernetes {
             _ => {}
         }
         let target = Target::parse(&request.path)
+            .filter(|target| target.api_version == self.served(target.resource))
             .ok_or_else(|| failure(404, "NotFound", "the server could not find the requested resource"))?;
         match (request.method.as_str(), target.name.as_str(), target.subresource.as_str()) {
             ("GET", "", "") => Ok(looked(self.page(&target, request))),
@@ -76,7 +77,7 @@ impl Kubernetes {
         let mut metadata = json!({"resourceVersion": self.version().to_string()});
         merge(&mut metadata, &json!({"continue": selected.next().map(|(key, _)| key)}));
         json!({
-            "apiVersion": target.resource.api_version,
+            "apiVersion": target.api_version,
             "kind": format!("{}List", target.resource.kind),
             "metadata": metadata,
             "items": items,
