@@ -12,7 +12,6 @@ use model::{
     },
     cluster::{self, Cluster},
     command::{FleetAdvance, WaveMember},
-    driver::Subject,
     id::ClusterId,
     nodegroup, template,
 };
@@ -100,7 +99,8 @@ fn is_due(
     let from = spec(cluster.template_id)?;
     let to = spec(entry.successor.unwrap_or_default())?;
     let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;
-    let subject = Subject { cluster: &cluster.wanted, template: &from };
+    let in_effect = cluster.in_effect(&from);
+    let subject = in_effect.subject();
     Ok(driver.maintains_clusters()
         && driver.check_upgrade(subject, masters).and(driver.check_template(subject, &to)).is_ok())
 }

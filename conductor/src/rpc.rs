@@ -377,7 +377,7 @@ impl PeerService {
         let worker = self.owned(&view, id)?;
         let mut desired =
             self.shared.endpoint_view(&*view, id).map_err(permanent)?.ok_or_else(not_the_owner)?.desired;
-        desired.groups = nodegroup::query::of_cluster(&*view, id).map_err(permanent)?;
+        desired.set_groups(nodegroup::query::of_cluster(&*view, id).map_err(permanent)?);
         drop(view);
         let join = async {
             let provisioner = self.shared.registry.provisioner(&desired)?;

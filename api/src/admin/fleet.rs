@@ -14,7 +14,6 @@ use model::{
         skew::{self, KUBE_TAG, KubeVersion},
     },
     command::{FleetSet, WaveMember},
-    driver::Subject,
     nodegroup, operation,
     template::{self, TemplateSpec},
 };
@@ -78,7 +77,8 @@ fn is_upgradable(
 ) -> Result<bool, Error> {
     let from = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
     let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;
-    let subject = Subject { cluster: &cluster.wanted, template: &from };
+    let in_effect = cluster.in_effect(&from);
+    let subject = in_effect.subject();
     let checked = driver::check(call, &cluster.driver, |driver| {
         driver.check_upgrade(subject, masters).and(driver.check_template(subject, to))
     });

@@ -349,6 +349,19 @@ async fn a_setting_that_the_old_driver_has_ignored_has_no_effect_until_its_tenan
 }
 
 #[tokio::test]
+async fn an_invalid_label_that_has_no_effect_prevents_no_request() {
+    let site = Site::new().await;
+    let labels = json!({"master_lb_allowed_cidrs": "no range", "node_drain_timeout": "soon"});
+    site.import(&with(site.request(), "/labels", labels)).await.is(200);
+    for stage in ["managed", "committing", "committed"] {
+        site.advance(stage).await.is(200);
+    }
+    site.change("POST /actions/upgrade", &json!({"cluster_template": "t"})).await.is(202);
+    site.await_update().await;
+    site.change("POST /nodegroups", &json!({"name": "extra"})).await.is(202);
+}
+
+#[tokio::test]
 async fn each_stage_permits_its_own_requests() {
     let site = Site::new().await;
     let of_workers =

@@ -65,7 +65,7 @@ impl ClusterView {
             target.apply(&mut changed, &mut groups);
             desired = DesiredCluster::new(&changed, desired.template, Vec::new());
         }
-        desired.groups = groups.into_iter().map(cluster::resolved::group).collect();
+        desired.set_groups(groups);
         let mut containers = BTreeMap::new();
         for container in open.iter().filter_map(|operation| operation.container) {
             if let Some(record) = container::query::by_id(view, container)? {

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use labels::Labels;
 use model::{
     cluster::{Cluster, ClusterSpec, adoption::Adoption, resolved},
     container::{Container, ContainerSpec},
@@ -52,6 +53,8 @@ pub struct DesiredCluster {
     pub ledger: LedgerHandle,
     /// Set if Magnum has created it.
     pub adoption: Option<Box<Adoption>>,
+    /// The labels of an adopted cluster as its users see them. `spec` has those that are in effect.
+    pub written_labels: Option<Labels>,
 }
 
 impl DesiredCluster {
@@ -84,16 +87,16 @@ impl DesiredCluster {
     }
 
     /// Builds the desired state from a stored cluster, its template and its node groups.
-    pub fn new(cluster: &Cluster, mut template: TemplateSpec, mut groups: Vec<NodeGroup>) -> Self {
+    pub fn new(cluster: &Cluster, mut template: TemplateSpec, groups: Vec<NodeGroup>) -> Self {
         let mut spec = cluster.wanted.clone();
         if let Some(resolved) = &cluster.resolved {
             resolved.substitute(&mut spec, &mut template);
         }
         if let Some(adoption) = &cluster.adoption {
-            adoption.substitute(&mut spec, &mut template, &mut groups);
+            adoption.substitute(&mut spec, &mut template, &mut []);
         }
         let (backend_id, engine_id) = engine_id::recorded(cluster);
-        Self {
+        let mut desired = Self {
             id: cluster.id,
             project_id: cluster.project_id.clone(),
             user_id: cluster.user_id.clone(),
@@ -101,7 +104,7 @@ impl DesiredCluster {
             driver: cluster.driver.clone(),
             spec,
             template,
-            groups: groups.into_iter().map(resolved::group).collect(),
+            groups: Vec::new(),
             backend_id: backend_id.map(str::to_owned),
             engine_id: engine_id.map(str::to_owned),
             access: None,
@@ -110,7 +113,18 @@ impl DesiredCluster {
             trust: None,
             ledger: LedgerHandle::default(),
             adoption: cluster.adoption.clone(),
+            written_labels: cluster.adoption.as_ref().map(|_| cluster.wanted.labels.clone()),
+        };
+        desired.set_groups(groups);
+        desired
+    }
+
+    /// Takes stored node groups, with IDs in place of names, and with the settings that are in effect.
+    pub fn set_groups(&mut self, mut groups: Vec<NodeGroup>) {
+        if let Some(adoption) = &self.adoption {
+            adoption.substitute(&mut ClusterSpec::default(), &mut TemplateSpec::default(), &mut groups);
         }
+        self.groups = groups.into_iter().map(resolved::group).collect();
     }
 }
 

@@ -255,8 +255,9 @@ pub(crate) fn growth(
         return Ok(());
     }
     let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default();
-    let subject = Subject { cluster: &cluster.wanted, template: &template.spec };
-    let Some(ranges) = ranges(call, &cluster.driver, subject) else { return Ok(()) };
+    let Some(ranges) = ranges(call, &cluster.driver, cluster.in_effect(&template.spec).subject()) else {
+        return Ok(());
+    };
     let groups = nodegroup::query::of_cluster(view, cluster.id)?;
     let nodes = groups.iter().fold(to - from, |sum, group| sum.saturating_add(group.node_count));
     ranges.check_capacity(nodes).map_err(Error::invalid)
@@ -351,8 +352,10 @@ pub(crate) fn create_group(
     group: &NodeGroup,
 ) -> Result<Warning, Error> {
     let driver = cluster.driver.as_str();
-    let subject = Subject { cluster: &cluster.wanted, template };
-    driver::check(call, driver, |driver| driver.check_new_group(subject, group))?;
+    let in_effect = cluster.in_effect(template);
+    let subject = in_effect.subject();
+    let effective_group = NodeGroup { labels: cluster.labels_in_effect(&group.labels), ..group.clone() };
+    driver::check(call, driver, |driver| driver.check_new_group(subject, &effective_group))?;
     driver::check(call, driver, |driver| driver.check_node_labels(subject, group))?;
     volume_size(template, group.docker_volume_size)?;
     group_size(call, driver, &cluster.coe, group.node_count)?;
@@ -409,7 +412,8 @@ pub(super) fn upgrade(
     masters: u32,
 ) -> Result<Warning, Error> {
     let driver = cluster.driver.as_str();
-    let subject = Subject { cluster: &cluster.wanted, template: from };
+    let in_effect = cluster.in_effect(from);
+    let subject = in_effect.subject();
     driver::check(call, driver, |driver| driver.check_upgrade(subject, masters))?;
     let follows_labels = driver::maintains_clusters(call, driver) && from.coe == to.coe;
     let fixed = [

@@ -155,9 +155,9 @@ pub(super) fn of_only_master(
     let ClusterDetails { cluster, groups, .. } = details;
     let reason = "cannot replace the only master, because it has no volume for etcd; restore a snapshot \
                   or, if it is ready, go to three masters first";
-    let subject = Subject { cluster: &cluster.wanted, template };
+    let in_effect = cluster.in_effect(template);
     driver::check(call, &cluster.driver, |driver| {
-        driver.check_upgrade(subject, 1).map_err(|_| reason.to_owned())
+        driver.check_upgrade(in_effect.subject(), 1).map_err(|_| reason.to_owned())
     })?;
     Ok(Command::ClusterChange(ClusterChange {
         id: cluster.id,

@@ -53,7 +53,8 @@ impl NewNodes<'_> {
             relabel(&mut upgraded, self.from, self.to, true);
         }
         let is_own = |name| present.get(name).is_some_and(|value| self.from.labels.get(name) != Some(value));
-        describe(&labels::removed_flags(&upgraded.labels, self.components, version), |flag| {
+        let upgraded = self.cluster.labels_in_effect(&upgraded.labels);
+        describe(&labels::removed_flags(&upgraded, self.components, version), |flag| {
             if !self.follow_labels {
                 "this cluster's driver cannot change the label, so create a new cluster"
             } else if is_own(flag.label) {

@@ -112,7 +112,7 @@ pub(crate) fn create_group(
         skew::check_kubelet(masters, (&group.name, kubelet)).map_err(Error::invalid)?;
     }
     check_bootable(call, &cluster.driver, kubelet)?;
-    removed_flags::in_group(&cluster.wanted.labels, kubelet)?;
+    removed_flags::in_group(&cluster.labels_in_effect(&cluster.wanted.labels), kubelet)?;
     Ok(support_warning(call, kubelet).map(|warning| format!("node group {}: {warning}", group.name)))
 }
 

@@ -262,17 +262,17 @@ pub(super) async fn create(call: &Call<'_>, request: CreateRequest) -> Result<Wr
         ));
     }
     // Labels that replace the cluster's can take away the boot volume that its flavor needs.
-    let loses_volume =
-        lookup::root_volume(&cluster.wanted.labels) > 0 && lookup::root_volume(&group.labels) == 0;
+    let labels = cluster.labels_in_effect(&group.labels);
+    let loses_volume = lookup::root_volume(&cluster.wanted.labels) > 0 && lookup::root_volume(&labels) == 0;
     let mut flavor = request.flavor_id.as_deref();
     if flavor.is_none() && loses_volume && driver::creates_servers(call, &cluster.driver) {
         let resolved = cluster.resolved.as_ref().and_then(|ids| ids.flavor.as_deref());
         flavor = resolved.or(cluster.wanted.flavor_id.as_deref());
     }
-    let facts = lookup::machines(call, flavor, request.image_id.as_deref(), &group.labels).await?;
+    let facts = lookup::machines(call, flavor, request.image_id.as_deref(), &labels).await?;
     let subject = Subject { cluster: &cluster.wanted, template: &template.spec };
     let candidate = admission::candidate(call, &cluster, subject);
-    lookup::in_labels(call, candidate, Setting::Group, &labels::Labels::new(), &group.labels).await?;
+    lookup::in_labels(call, candidate, Setting::Group, &labels::Labels::new(), &labels).await?;
     if let Some(image) = &request.image_id {
         lookup::cloud_init::check_further(call, &cluster, &template.spec, image, &facts).await?;
     }

@@ -38,9 +38,16 @@ async fn published_manifest(api: &Api<'_>) -> Result<Option<String>, Error> {
 /// Returns the cluster as an upgrade to `to` leaves it, for defining its new nodes.
 pub(super) fn upgraded(cluster: &DesiredCluster, to: &TemplateSpec) -> DesiredCluster {
     let mut upgraded = cluster.clone();
+    // The upgrade changes the labels that users see, and an adoption then decides which are in effect.
+    if let Some(written) = &cluster.written_labels {
+        upgraded.spec.labels.clone_from(written);
+    }
     relabel(&mut upgraded.spec, &cluster.template, to, true);
     let TemplateSpec { image_id, http_proxy, https_proxy, no_proxy, .. } = to.clone();
     upgraded.template = TemplateSpec { image_id, http_proxy, https_proxy, no_proxy, ..upgraded.template };
+    if let Some(adoption) = &cluster.adoption {
+        adoption.substitute(&mut upgraded.spec, &mut upgraded.template, &mut []);
+    }
     upgraded
 }
 

@@ -24,6 +24,7 @@ use prost::Message;
 pub use self::ignored::{Ignored, Setting};
 use crate::{
     cluster::{Cluster, ClusterSpec},
+    driver::Subject,
     nodegroup::NodeGroup,
     template::TemplateSpec,
 };
@@ -178,7 +179,40 @@ impl Adoption {
     }
 }
 
+/// A cluster's spec and template as its driver sees them.
+#[derive(Debug)]
+pub struct InEffect {
+    spec: ClusterSpec,
+    template: TemplateSpec,
+}
+
+impl InEffect {
+    /// Returns them for a driver's checks.
+    pub fn subject(&self) -> Subject<'_> {
+        Subject { cluster: &self.spec, template: &self.template }
+    }
+}
+
 impl Cluster {
+    /// Returns its spec and its template without the settings that an adoption ignores, and with those that it
+    /// implies. A check of the stored ones could refuse a request for a label that has no effect.
+    pub fn in_effect(&self, template: &TemplateSpec) -> InEffect {
+        let mut effective = InEffect { spec: self.wanted.clone(), template: template.clone() };
+        if let Some(adoption) = &self.adoption {
+            adoption.substitute(&mut effective.spec, &mut effective.template, &mut []);
+        }
+        effective
+    }
+
+    /// Does the same for other labels, such as those of a node group.
+    pub fn labels_in_effect(&self, labels: &BTreeMap<String, String>) -> BTreeMap<String, String> {
+        let mut spec = ClusterSpec { labels: labels.clone(), ..ClusterSpec::default() };
+        if let Some(adoption) = &self.adoption {
+            adoption.substitute(&mut spec, &mut TemplateSpec::default(), &mut []);
+        }
+        spec.labels
+    }
+
     /// Returns the value of a label that is in effect, which after an adoption may not be the one it shows.
     pub fn effective_label(&self, name: &str) -> Option<&String> {
         let given = self.wanted.labels.get(name);

@@ -8,7 +8,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use drivers_core::{CertificateAuthorities, DesiredCluster};
+use drivers_core::CertificateAuthorities;
 use model::{cluster, cluster_secrets, id::ClusterId, template::TemplateSpec};
 use raft::{Consistency, Handle};
 use rustls::{
@@ -81,8 +81,9 @@ pub(super) async fn authenticate(handle: &Handle, certificate: &CertificateDer<'
     let id = named_cluster(certificate).context("the client certificate names no cluster")?;
     let view = handle.read(Consistency::Stale, Instant::now() + READ_TIMEOUT).await?.view;
     let is_autoscaled = cluster::query::by_id(&*view, id)?.is_some_and(|cluster| {
-        let effective = DesiredCluster::new(&cluster, TemplateSpec::default(), Vec::new());
-        cluster.driver == drivers_openstack::NAME && drivers_openstack::scaling::is_enabled(&effective.spec)
+        let in_effect = cluster.in_effect(&TemplateSpec::default());
+        cluster.driver == drivers_openstack::NAME
+            && drivers_openstack::scaling::is_enabled(in_effect.subject().cluster)
     });
     ensure!(
         is_autoscaled,

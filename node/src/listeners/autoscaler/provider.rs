@@ -7,7 +7,6 @@
 use std::{fmt::Display, time::Duration};
 
 use bytes::Bytes;
-use drivers_core::DesiredCluster;
 use drivers_openstack::{
     MAX_NODES, OpenStackCapabilities,
     scaling::{self, Group, Resize},
@@ -102,8 +101,7 @@ impl Snapshot {
         }
         let template =
             template::query::by_id(view, cluster.template_id).map_err(unavailable)?.unwrap_or_default();
-        let effective = DesiredCluster::new(&cluster, template.spec, Vec::new());
-        let ranges = OpenStackCapabilities.ranges(effective.subject());
+        let ranges = OpenStackCapabilities.ranges(cluster.in_effect(&template.spec).subject());
         Ok(Self {
             cluster,
             groups,
