@@ -157,6 +157,18 @@ check_pod_network() {
     cause=$(await_check_pods) || fail "it has joined, but runs no pod in the pod network: $(shorten 300 <<<"$cause")"
 }
 
+is_listening() { (: <>"/dev/tcp/127.0.0.1/$1"); }
+
+# The load balancer gets this master when its boot has ended. A webhook that stays down is the tenant's to repair, and must not block that.
+await_token_webhook() {
+    local daemon_sets await_pause=1
+    grep -q -- --authentication-token-webhook-config-file /etc/kubernetes/manifests/kube-apiserver.yaml || return 0
+    # A new cluster may get its webhook only after its masters.
+    daemon_sets=$(kube get daemonsets --all-namespaces -o name) || return 0
+    [[ $daemon_sets == *keystone-auth* ]] || return 0
+    (await 180 "the Keystone webhook" is_listening 8443) || : >"$folder/reason"
+}
+
 boot() {
     begin_boot
     install_keys
@@ -176,6 +188,7 @@ boot() {
     [ "$POD_NETWORK" != built-in ] || daemon network sync_pod_routes
     finish_boot
     check_pod_network
+    [ "$START" != join ] || await_token_webhook
     [ "$START" != init ] || check_dns
     [ "$START" != snapshot ] || await 300 "the removal of the former masters" forget_other_masters
     [ "$START" = init ] || try_shared_objects || daemon shared-objects retry_shared_objects

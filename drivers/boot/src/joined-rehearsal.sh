@@ -18,7 +18,8 @@ CONFIG
 
 # run_init_phase PHASE: kubeadm takes a CA without its key for an external one, and would demand all of a master's certificates.
 run_init_phase() {
-    rm -f "$pki/ca.crt"
+    # An adopted cluster has the other two. The real script writes them again.
+    rm -f "$pki"/{ca.crt,front-proxy-ca.crt,etcd/ca.crt}
     run_kubeadm init phase "$1" --config "$folder/rehearsal.yaml"
     install_ca
 }

@@ -492,3 +492,36 @@ fn a_worker_fails_unless_it_runs_a_pod_that_its_cluster_admits() {
         assert_eq!(fs::read_dir(node.root.path().join("etc/kubernetes/manifests")).unwrap().count(), 0);
     }
 }
+
+#[test]
+fn a_rehearsal_hides_each_ca_without_a_key_from_kubeadm() {
+    let node = Node::with(&[]);
+    let authorities = ["ca.crt", "front-proxy-ca.crt", "etcd/ca.crt"];
+    for name in authorities {
+        node.write(&format!("etc/pki/{name}"), "certificate");
+    }
+    let parts = [COMMON, include_str!("joined-rehearsal.sh"), "pki=/etc/pki\n"];
+    let stubs = r#"install_ca() { :; }; run_kubeadm() { ! grep -rq certificate "$pki"; }"#;
+    assert!(node.call(&parts, &format!("{stubs}; run_init_phase preflight")));
+}
+
+#[test]
+fn a_joining_master_waits_for_a_keystone_webhook_that_exists_but_does_not_fail_with_it() {
+    const FLAG: &str = "- --authentication-token-webhook-config-file=/webhook.yaml";
+    for (flag, daemon_set, waits) in
+        [(FLAG, "k8s-keystone-auth", true), (FLAG, "kube-proxy", false), ("", "k8s-keystone-auth", false)]
+    {
+        let node = Node::with(&[]);
+        node.write("etc/kubernetes/manifests/kube-apiserver.yaml", flag);
+        node.write("etc/reason", "");
+        let parts = [COMMON, include_str!("joined-master.sh"), "folder=/etc/\n"];
+        let stubs = format!(
+            r#"kube() {{ echo {daemon_set}; }}; await() {{ echo "$2" >"$folder/step"; fail down; }}"#
+        );
+        assert!(node.call(&parts, &format!("{stubs}; await_token_webhook")));
+        assert_eq!(
+            (node.read("etc/step").contains("webhook"), node.read("etc/reason")),
+            (waits, String::new())
+        );
+    }
+}

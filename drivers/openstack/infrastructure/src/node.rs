@@ -31,7 +31,7 @@ pub struct Node {
     /// Whether its port, floating IP and data volume outlive a failed or retired server, because nothing can
     /// replace them.
     pub is_permanent: bool,
-    /// Whether it is a master that is no member of etcd, so that the load balancer must not forward to it.
+    /// Whether it is a master to which the load balancer must not forward, such as one that has left etcd.
     #[serde(skip)]
     pub is_withdrawn: bool,
     /// The fixed address with which its server in service has booted, if that has.

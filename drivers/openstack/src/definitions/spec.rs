@@ -43,6 +43,11 @@ pub(crate) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Sp
     };
     let mut nodes = BTreeMap::new();
     let mut names = BTreeMap::new();
+    // A new API server refuses Keystone's tokens until the webhook's pod runs beside it, which the load
+    // balancer cannot see. So it gets requests only after its boot, unless no other master could serve them.
+    let has_serving_master =
+        state.masters().any(|master| master.serving().has_booted() && !master.is_expelled);
+    let admits_only_booted = has_serving_master && config.has_token_webhook();
     for slot in state.slots.values() {
         let is_permanent = state.is_permanent(slot);
         let serving = slot.serving();
@@ -51,7 +56,8 @@ pub(crate) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Sp
             is_permanent,
             booted_address: if serving.has_booted() { serving.addresses.fixed.clone() } else { None },
             pinned_address: if is_permanent { last_address } else { None },
-            is_withdrawn: slot.is_expelled,
+            is_withdrawn: slot.is_expelled
+                || (slot.is_master() && admits_only_booted && !serving.has_booted()),
             ..slot.machine.node.clone()
         };
         nodes.insert(slot.id.clone(), node);

@@ -79,6 +79,11 @@ impl State {
             let Some(slot) = self.slots.get_mut(&token.node) else { return false };
             // An expelled master stays out, even if its boot reports a late success.
             if token.boot != Boot::Waiting && !slot.is_expelled {
+                // The load balancer gets such a master only now.
+                let enters_pool = slot.is_master() && !slot.has_booted() && token.boot == Boot::Up;
+                if enters_pool && self.config.as_ref().is_some_and(Config::has_token_webhook) {
+                    self.head.settled_ms = None;
+                }
                 slot.boot = token.boot.clone();
             }
             match &slot.boot {

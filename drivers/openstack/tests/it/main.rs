@@ -16,6 +16,7 @@ mod networks;
 mod rotation;
 mod scaling;
 mod stored;
+mod token_webhook;
 mod world;
 mod zones;
 
