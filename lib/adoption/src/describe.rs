@@ -186,7 +186,7 @@ fn servers(facts: &Facts, driver: Driver, rows: &Rows, originals: &Originals) ->
     let ranges = &cluster.spec.cluster_network;
     let status = &infrastructure.status;
     let subnet = status.network.subnets.first().and_then(|subnet| subnet.id.owned());
-    let mut volume_zones = observed::volume_zones(&facts.objects);
+    let mut volume_zones = observed::volume_zones(facts);
     volume_zones.extend(originals.volume_zones.iter().map(String::as_str));
     Ok(Servers {
         host: address(&endpoint.host, "/controlPlaneEndpoint/host")?,
@@ -269,17 +269,14 @@ fn node_group(facts: &Facts, driver: Driver, row: &MagnumGroup) -> Result<NodeGr
         },
         node_labels: inheritance::node_labels(&set.machine_labels, objects.kubeadm_of(set)),
         nodes,
-        hardware: Some(hardware::of(objects, set, server)),
+        hardware: Some(hardware::of(facts, set, server)),
     })
 }
 
 fn server_group(facts: &Facts, id: &str) -> Result<ServerGroup, Error> {
     let found = facts.server_groups.iter().find(|group| group.id == id);
     let found = found.ok_or_else(|| Error::Refused(format!("the server group {id} does not exist")))?;
-    let policy = match found.policy.owned() {
-        Some(policy) => policy,
-        None => required_first(&found.policies, "/policies/0")?,
-    };
+    let policy = found.policy().ok_or(Error::Lacks("/policies/0"))?.to_owned();
     Ok(ServerGroup { id: id.to_owned(), policy })
 }
 

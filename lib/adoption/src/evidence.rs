@@ -26,7 +26,7 @@ const OPENSTACK_FIELDS: &str = "id uuid name project_id tenant_id status cluster
                                 OS-EXT-STS:task_state device_id network_id port_id vip_port_id \
                                 floating_ip_address fixed_ips vip_address provider \
                                 OS-EXT-AZ:availability_zone policy policies flavor security_groups cidr \
-                                allowed_cidrs";
+                                allowed_cidrs allowed_address_pairs";
 /// The further fields of Magnum's clusters, node groups and templates. A proxy's URL may hold a password.
 const MAGNUM_FIELDS: &str = "user_id cluster_template_id created_at keypair coe network_driver image_id \
                              flavor_id master_flavor_id docker_volume_size min_node_count max_node_count \
@@ -38,7 +38,7 @@ const SECRET_FIELDS: [&str; 7] =
 
 const STATUS_FIELDS: &str = "phase ready observedGeneration updatedReplicas nodeRef network router \
                              controlPlaneSecurityGroup workerSecurityGroup apiServerLoadBalancer \
-                             upToDateReplicas initialization apiServerManagedLoadBalancer";
+                             upToDateReplicas initialization apiServerManagedLoadBalancer failureDomains";
 
 /// A kind of cloud resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

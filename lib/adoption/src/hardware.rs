@@ -4,10 +4,12 @@
 use std::collections::BTreeSet;
 
 use crate::{
+    Facts,
     description::{Hardware, Volume, VolumeZone},
     foreign::{
         Objects, Text,
         cluster_api::{self, BlockDevice, MachineGroup, Role, ServerSpec},
+        openstack::ServerGroup,
     },
 };
 
@@ -15,9 +17,12 @@ use crate::{
 pub(crate) const ETCD_DEVICE: &str = "etcd";
 pub(crate) const CONTAINERS_DEVICE: &str = "docker";
 
-/// Returns the list of zones for the masters, or else the zones that Cluster API has chosen for them. For
-/// workers, returns their only zone. It is empty if Nova chooses.
-pub(crate) fn zones<'a>(objects: &'a Objects, group: &'a MachineGroup) -> BTreeSet<&'a str> {
+/// A label holds no longer list.
+const MAX_ZONES: usize = 16;
+
+/// Returns the zones for a group's next servers. It is empty if Nova chooses.
+pub(crate) fn zones<'a>(facts: &'a Facts, group: &'a MachineGroup) -> BTreeSet<&'a str> {
+    let objects = &facts.objects;
     if let Role::Workers { failure_domain, .. } = &group.role {
         return failure_domain.get().into_iter().collect();
     }
@@ -25,7 +30,26 @@ pub(crate) fn zones<'a>(objects: &'a Objects, group: &'a MachineGroup) -> BTreeS
     if !listed.is_empty() {
         return listed;
     }
-    objects.machines_of(group).filter_map(|machine| machine.spec.failure_domain.get()).collect()
+    let masters = Vec::from_iter(objects.machines_of(group));
+    let taken = BTreeSet::from_iter(masters.iter().filter_map(|machine| machine.spec.failure_domain.get()));
+    // Without a list, Cluster API spreads further masters over all zones. But it moves none, and a wider list
+    // would make us replace the masters that share a zone.
+    let open = open_zones(objects);
+    let are_apart = taken.len() == masters.len();
+    let can_spread = are_apart && open.is_superset(&taken) && !share_a_host(facts, group);
+    if can_spread && open.len() <= MAX_ZONES { open } else { taken }
+}
+
+/// Returns the zones among which Cluster API chooses for a master.
+fn open_zones(objects: &Objects) -> BTreeSet<&str> {
+    let all = objects.openstack_clusters.iter().flat_map(|cluster| &cluster.status.failure_domains);
+    all.filter(|(_, zone)| zone.control_plane).map(|(name, _)| name.as_str()).collect()
+}
+
+fn share_a_host(facts: &Facts, group: &MachineGroup) -> bool {
+    let id = facts.objects.server_of(group).and_then(|server| server.server_group.id.get());
+    let server_group = facts.server_groups.iter().find(|found| Some(found.id.as_str()) == id);
+    server_group.and_then(ServerGroup::policy) == Some("affinity")
 }
 
 /// Returns the zones that the OpenStackCluster lists for the masters.
@@ -35,8 +59,8 @@ pub(crate) fn listed_zones(objects: &Objects) -> BTreeSet<&str> {
     lists.flatten().filter_map(Text::get).collect()
 }
 
-pub(crate) fn of(objects: &Objects, group: &MachineGroup, server: &ServerSpec) -> Hardware {
-    let zones = zones(objects, group);
+pub(crate) fn of(facts: &Facts, group: &MachineGroup, server: &ServerSpec) -> Hardware {
+    let zones = zones(facts, group);
     let zone = if zones.len() == 1 { zones.first().copied() } else { None };
     // A node has one data volume, which on a master holds etcd.
     let for_etcd = server.device(ETCD_DEVICE).filter(|_| group.is_control_plane());

@@ -150,6 +150,21 @@ pub async fn remove(session: &Session, id: &str) -> Result<Removal, Error> {
     Removal::of(TARGET, &response, Removal::Going, &[StatusCode::BAD_REQUEST])
 }
 
+/// Whether the session may use a volume type with this ID or name.
+///
+/// # Errors
+/// Fails if the request to Cinder fails.
+pub async fn has_volume_type(session: &Session, ident: &str) -> Result<bool, Error> {
+    #[derive(Deserialize)]
+    struct VolumeType {
+        id: String,
+        name: Option<String>,
+    }
+    // An administrator then also gets the private types.
+    let all: Vec<VolumeType> = page::all(session, TARGET, "/types?is_public=None", "volume_types").await?;
+    Ok(all.iter().any(|found| found.id == ident || found.name.as_deref() == Some(ident)))
+}
+
 /// Lists the names of Cinder's availability zones, which need not be Nova's.
 ///
 /// # Errors

@@ -2,6 +2,7 @@
 //! cloud. `steps` has the commands that change something.
 
 mod controllers;
+mod drawn;
 mod handover;
 mod rehearsal;
 mod restore;
@@ -96,7 +97,14 @@ impl State {
             [.., "flavors", id] => {
                 json!({"flavor": {"id": id, "name": id, "vcpus": 2, "ram": 4096, "disk": 20}})
             }
-            ["image", .., "images", id] => json!({"id": id, "status": "active"}),
+            ["image", .., "images", id] => {
+                json!({"id": id, "status": recorded.get("image_status").unwrap_or(&json!("active"))})
+            }
+            [.., "os-availability-zone"] => {
+                let zone = |name| json!({"zoneName": name, "zoneState": {"available": true}});
+                json!({"availabilityZoneInfo": (["nova", "zone-b"].map(zone))})
+            }
+            [.., "types"] => json!({"volume_types": recorded["volume_types"]}),
             [.., "os-server-groups"] => json!({"server_groups": []}),
             [.., "loadbalancers"] => json!({"loadbalancers": []}),
             [.., plural @ ("stacks" | "ports" | "networks" | "subnets" | "routers" | "security-groups")] => {
@@ -121,9 +129,10 @@ impl State {
                     "endpoints": [{"interface": "public", "url": format!("{}/{kind}/v1", self.url)}],
                 })
             };
-            let catalog =
-                ["container-infra", "compute", "network", "load-balancer", "orchestration", "image"]
-                    .map(service);
+            let mut kinds =
+                vec!["container-infra", "compute", "network", "load-balancer", "orchestration", "image"];
+            kinds.extend(self.recorded.get("volume_types").map(|_| "block-storage"));
+            let catalog = Vec::from_iter(kinds.into_iter().map(service));
             let owner =
                 json!({"id": "admin", "name": "admin", "domain": {"id": "default", "name": "Default"}});
             let times = ["2030", "2031"];
@@ -158,61 +167,6 @@ struct Site {
 
 fn read_recording(name: &str) -> String {
     std::fs::read_to_string(testkit::checkout(&format!("lib/adoption/tests/recorded/{name}.json"))).unwrap()
-}
-
-/// Completes a recording from before the rehearsal.
-fn complete(recorded: &mut Value) {
-    if recorded["static_pods"].is_array() {
-        return;
-    }
-    let created = json!("2025-03-04T05:06:07+00:00");
-    recorded["template"] = json!({"coe": "kubernetes", "image_id": "image", "network_driver": "calico"});
-    recorded["cluster"]["cluster_template_id"] = json!(STACK);
-    for row in ["/cluster", "/groups/0", "/groups/1"] {
-        recorded.pointer_mut(row).unwrap()["created_at"] = created.clone();
-    }
-    let objects = list(&recorded["objects"]);
-    let find = |kind: &str| objects.iter().find(|object| object["kind"] == kind).unwrap();
-    let cluster = &find("Cluster")["spec"];
-    let mut configuration =
-        find("KubeadmControlPlane")["spec"]["kubeadmConfigSpec"]["clusterConfiguration"].clone();
-    let endpoint = &cluster["controlPlaneEndpoint"];
-    configuration["apiVersion"] = json!("kubeadm.k8s.io/v1beta4");
-    configuration["kind"] = json!("ClusterConfiguration");
-    configuration["clusterName"] = recorded["cluster"]["cluster_id"].clone();
-    configuration["imageRepository"] = json!("registry.k8s.io");
-    configuration["controlPlaneEndpoint"] =
-        json!(format!("{}:{}", endpoint["host"].as_str().unwrap(), endpoint["port"]));
-    let ranges = |name: &str| cluster["clusterNetwork"][name]["cidrBlocks"][0].clone();
-    configuration["networking"] = json!({"podSubnet": ranges("pods"), "serviceSubnet": ranges("services")});
-    let master = find("Machine")["status"]["nodeRef"]["name"].clone();
-    let mut pods = Vec::new();
-    for (component, section) in [
-        ("kube-apiserver", "/apiServer"),
-        ("kube-controller-manager", "/controllerManager"),
-        ("kube-scheduler", "/scheduler"),
-        ("etcd", "/etcd/local"),
-    ] {
-        let section = configuration.pointer_mut(section).unwrap();
-        let flags = section["extraArgs"].as_object().unwrap().clone();
-        let command =
-            Vec::from_iter(flags.iter().map(|(name, value)| format!("--{name}={}", value.as_str().unwrap())));
-        section["extraArgs"] =
-            flags.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
-        let mount = |volume: &Value| json!({"name": volume["name"], "path": volume["mountPath"], "host_path": volume["hostPath"]});
-        let mounts = Vec::from_iter(list(&section["extraVolumes"]).iter().map(mount));
-        pods.push(json!({"node": master, "component": component, "command": command, "mounts": mounts}));
-    }
-    recorded["configuration"] = configuration;
-    recorded["static_pods"] = pods.into();
-    let resources = &mut recorded["resources"];
-    resources["balancer"][0]["vip_address"] = json!("10.0.0.2");
-    resources["listener"] = json!([{"id": "listener"}]);
-    for (port, host) in resources["port"].as_array_mut().unwrap().iter_mut().zip(3..) {
-        port["fixed_ips"] = json!([{"ip_address": format!("10.0.0.{host}")}]);
-    }
-    let groups = objects.iter().filter_map(|object| object.pointer("/spec/template/spec/serverGroup/id"));
-    resources["server_group"] = groups.map(|id| json!({"id": id, "policy": "soft-anti-affinity"})).collect();
 }
 
 /// Returns kubeadm's ConfigMap and the static pods of a recording, by their paths.
@@ -310,7 +264,6 @@ fn revive(recording: &str, api: &FakeKubernetes) -> Value {
     let port = api.listener.address().port();
     let text = text.replace(":6443", &format!(":{port}")).replace(": 6443", &format!(": {port}"));
     let mut recorded: Value = serde_json::from_str(&text).unwrap();
-    complete(&mut recorded);
     add_parts(&mut recorded, port);
     for (path, object) in control_plane(&recorded) {
         api.with(|api| api.set(&path, object));

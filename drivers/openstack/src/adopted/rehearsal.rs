@@ -1,11 +1,13 @@
 //! Tells what the members would do with a cluster before they have it. It builds the records as an import does,
 //! and renders the next nodes from them as an operation does. It only reads the cloud.
 
+use std::collections::BTreeSet;
+
 use adoption::{
     description::{Description, Servers},
     rehearsal::{NextNode, NextVolume, Rehearsal},
 };
-use drivers_cloud::addons::Plan;
+use drivers_cloud::{addons::Plan, services};
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::{
     Reconciler, Role,
@@ -16,7 +18,7 @@ use model::{
     nodegroup::{DEFAULT_MASTER, NodeGroup},
     plan::Records,
 };
-use openstack_client::{Session, glance, nova};
+use openstack_client::{Session, cinder, glance, nova};
 
 use super::import;
 use crate::{
@@ -71,18 +73,18 @@ pub async fn rehearse(
     for group in &desired.groups {
         let image = groups::image_of(desired, group);
         let draft = machines::draft(Some(config), desired, group, image)?;
+        let mut nodes = Vec::new();
         for zone in zones::of(desired, group)? {
-            rehearsal
-                .nodes
-                .push(candidate.render(group, draft.clone().in_zone(&zone, &config.volume_zones))?);
+            nodes.push(candidate.render(group, draft.clone().in_zone(&zone, &config.volume_zones))?);
         }
         if !draft.is_spread {
-            rehearsal.nodes.push(candidate.render(group, draft)?);
+            nodes.push(candidate.render(group, draft)?);
         }
-        // The old driver would fail in the same way, and an adoption is a way to another image or flavor.
-        if let Some(gone) = missing_hardware(session, groups::flavor_of(desired, group), image).await? {
-            rehearsal.notes.push(format!("{} can get no new node, because its {gone} is gone", group.name));
+        // The old driver would fail in the same way, and an adoption is a way to other hardware.
+        for reason in unavailable(session, groups::flavor_of(desired, group), image, &nodes).await? {
+            rehearsal.notes.push(format!("new nodes of {} fail, because {reason}", group.name));
         }
+        rehearsal.nodes.extend(nodes);
     }
     let wanted = spec::of(&state, config, desired);
     // The entries were recorded at time 0, and a missing resource counts only after some seconds.
@@ -93,13 +95,38 @@ pub async fn rehearse(
     Ok(rehearsal)
 }
 
-/// Names a flavor or an image that no longer exists.
-async fn missing_hardware(session: &Session, flavor: &str, image: &str) -> Result<Option<String>, Error> {
-    if nova::any_flavor(session, flavor).await.map_err(failed("the flavor"))?.is_none() {
-        return Ok(Some(format!("flavor {flavor}")));
+/// Names the things that a group's nodes need, and that the cloud no longer offers.
+async fn unavailable(
+    session: &Session,
+    flavor: &str,
+    image: &str,
+    nodes: &[NextNode],
+) -> Result<Vec<String>, Error> {
+    let mut reasons = Vec::new();
+    if !nova::has_flavor(session, flavor).await.map_err(failed("the flavor"))? {
+        reasons.push(format!("the flavor {flavor} is gone"));
     }
-    let images = glance::images(session, image).await.map_err(failed("the image"))?;
-    Ok(images.is_empty().then(|| format!("image {image}")))
+    match glance::images(session, image).await.map_err(failed("the image"))?.first() {
+        None => reasons.push(format!("the image {image} is gone")),
+        Some(found) => {
+            let status = found.status.as_ref().filter(|status| *status != "active");
+            reasons.extend(status.map(|status| format!("the image {image} is {status}")));
+        }
+    }
+    let zones = BTreeSet::from_iter(nodes.iter().filter_map(|node| node.zone.as_ref()));
+    if !zones.is_empty() {
+        let offered = nova::zones(session).await.map_err(failed("the zones"))?;
+        let gone = zones.into_iter().filter(|zone| !offered.contains(zone));
+        reasons.extend(gone.map(|zone| format!("the zone {zone} is gone")));
+    }
+    let volumes = nodes.iter().flat_map(|node| node.boot_volume.iter().chain(&node.data_volume));
+    for name in BTreeSet::from_iter(volumes.filter_map(|volume| volume.volume_type.as_ref())) {
+        let exists = services::optional(cinder::has_volume_type(session, name).await);
+        if exists.map_err(failed("the volume types"))? == Some(false) {
+            reasons.push(format!("the volume type {name} is gone"));
+        }
+    }
+    Ok(reasons)
 }
 
 impl Candidate<'_> {

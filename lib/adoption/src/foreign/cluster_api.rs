@@ -250,13 +250,20 @@ pub struct MachineHealthCheck {
 }
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct HealthCheckSpec {
     selector: Selector,
+    /// A number or a percentage. With more unhealthy Machines, none is healed.
+    #[serde(default)]
+    max_unhealthy: Value,
 }
 
 impl MachineHealthCheck {
-    /// Whether it covers a Machine with these labels.
+    /// Whether it heals a Machine with these labels.
     pub(crate) fn covers(&self, labels: &BTreeMap<String, String>) -> bool {
+        if self.spec.max_unhealthy == 0 || self.spec.max_unhealthy == "0%" {
+            return false;
+        }
         let wanted = &self.spec.selector.match_labels;
         // A selector of expressions alone comes from neither driver, and is not evaluated.
         !wanted.is_empty() && wanted.iter().all(|(name, value)| labels.get(name) == Some(value))
@@ -516,8 +523,6 @@ pub struct ManagedSubnet {
 #[serde(default)]
 pub struct BalancerSpec {
     pub enabled: bool,
-    #[serde(rename = "allowedCIDRs")]
-    pub allowed_cidrs: Vec<Text>,
 }
 
 #[derive(Default, Deserialize)]
@@ -525,17 +530,41 @@ pub struct BalancerSpec {
 pub struct InfrastructureStatus {
     pub ready: bool,
     pub network: NetworkStatus,
-    pub router: Id,
+    pub router: RouterStatus,
     pub control_plane_security_group: Id,
     pub worker_security_group: Id,
     pub api_server_load_balancer: Id,
+    /// Nova's zones, by name.
+    pub failure_domains: BTreeMap<String, FailureDomain>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct FailureDomain {
+    /// Whether Cluster API puts masters there.
+    pub control_plane: bool,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub struct NetworkStatus {
     pub id: Text,
-    pub subnets: Vec<Id>,
+    pub subnets: Vec<SubnetStatus>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct SubnetStatus {
+    pub id: Text,
+    pub cidr: Text,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub struct RouterStatus {
+    pub id: Text,
+    /// Its external addresses.
+    pub ips: Vec<String>,
 }
 
 #[derive(Deserialize)]

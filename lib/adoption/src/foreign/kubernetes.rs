@@ -248,6 +248,9 @@ pub struct Node {
     pub(crate) version: Option<String>,
     /// The status of its condition `Ready`.
     ready: Option<String>,
+    /// The keys of the taints that its tenant has added.
+    #[serde(default)]
+    pub(crate) taints: Vec<String>,
     /// The value of its [`OWNER_ANNOTATION`].
     #[serde(skip)]
     pub owner: Option<String>,
@@ -266,6 +269,18 @@ struct NodeObject {
 struct NodeSpec {
     #[serde(rename = "providerID")]
     provider_id: Option<String>,
+    #[serde(default)]
+    taints: Vec<Taint>,
+}
+
+#[derive(Deserialize)]
+struct Taint {
+    key: String,
+}
+
+/// Whether Kubernetes, Cluster API or the autoscaler sets the taint with this key.
+fn is_of_system(key: &str) -> bool {
+    key.contains("kubernetes.io/") || key.contains("k8s.io/") || key.ends_with("ClusterAutoscaler")
 }
 
 #[derive(Default, Deserialize)]
@@ -292,6 +307,7 @@ impl Node {
         Ok(Self {
             owner: metadata.annotations.remove(OWNER_ANNOTATION),
             name: metadata.name,
+            taints: spec.taints.into_iter().map(|taint| taint.key).filter(|key| !is_of_system(key)).collect(),
             provider_id: spec.provider_id,
             version: status.node_info.kubelet_version.owned(),
             ready: ready.map(|condition| condition.status),

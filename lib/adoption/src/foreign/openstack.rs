@@ -45,6 +45,7 @@ pub(crate) struct MagnumGroup {
     pub(crate) status: Text,
     pub(crate) stack_id: Text,
     pub(crate) node_count: Option<usize>,
+    pub(crate) max_node_count: Option<u32>,
     pub(crate) node_addresses: Vec<Option<String>>,
 }
 
@@ -101,6 +102,8 @@ pub struct Port {
     #[serde(default)]
     pub fixed_ips: Vec<FixedIp>,
     pub(crate) security_groups: Option<Vec<String>>,
+    #[serde(default)]
+    pub(crate) allowed_address_pairs: Vec<FixedIp>,
 }
 
 #[derive(Deserialize)]
@@ -142,4 +145,10 @@ pub(crate) struct ServerGroup {
     pub(crate) policy: Text,
     #[serde(default)]
     pub(crate) policies: Vec<Text>,
+}
+
+impl ServerGroup {
+    pub(crate) fn policy(&self) -> Option<&str> {
+        self.policy.get().or_else(|| self.policies.first()?.get())
+    }
 }

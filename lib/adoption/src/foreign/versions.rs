@@ -16,6 +16,9 @@ fn moves(kind: &str) -> &'static [Move] {
     match kind {
         "Cluster" => &[("/spec/topology/classRef/name", "/spec/topology/class")],
         "MachineDeployment" => &[UPDATED_REPLICAS],
+        "MachineHealthCheck" => {
+            &[("/spec/remediation/triggerIf/unhealthyLessThanOrEqualTo", "/spec/maxUnhealthy")]
+        }
         "KubeadmControlPlane" => &[
             UPDATED_REPLICAS,
             ("/spec/machineTemplate/spec/infrastructureRef", "/spec/machineTemplate/infrastructureRef"),
@@ -52,6 +55,9 @@ pub(super) fn as_v1beta1(original: &Value) -> Value {
         take(&mut object, ENABLES_FLOATING_IP);
         put(&mut object, "/spec/disableAPIServerFloatingIP", (!is_enabled).into());
     }
+    if let Some(zones) = object.pointer_mut("/status/failureDomains") {
+        map_zones(zones);
+    }
     if kind.starts_with("Kubeadm") {
         map_flags(&mut object["spec"]);
     }
@@ -71,6 +77,12 @@ fn put(object: &mut Value, pointer: &str, value: Value) {
         place = fields.entry(name).or_insert_with(|| Map::new().into());
     }
     *place = value;
+}
+
+/// Turns a list of zones into a mapping by their names.
+fn map_zones(zones: &mut Value) {
+    let Some(list) = zones.as_array() else { return };
+    *zones = list.iter().filter_map(|zone| Some((zone["name"].as_str()?, zone.clone()))).collect();
 }
 
 /// Turns each list of flags into a mapping.

@@ -127,7 +127,7 @@ pub(super) fn find(setting: &str, profiles: &Profiles) -> Option<&'static str> {
     let running = profiles.running.get(setting);
     let next = profiles.next.get(setting);
     if profiles.created.get(setting) == next {
-        return Some("the server has been changed since its creation, and Cluster API would not repeat that");
+        return Some("the node has been changed since its creation, and Cluster API would not repeat that");
     }
     let applies = |(pattern, direction): &(&str, Direction)| {
         let fits_direction = match direction {

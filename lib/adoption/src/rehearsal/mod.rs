@@ -32,7 +32,7 @@ pub struct Rehearsal {
     pub nodes: Vec<NextNode>,
     /// The changes that they would make in the cloud at once.
     pub cloud_changes: Vec<String>,
-    /// The reasons why a group can get no new node, from either controller.
+    /// The reasons why new nodes of a group fail, from either controller.
     pub notes: Vec<String>,
 }
 
@@ -158,7 +158,7 @@ impl Rehearsal {
         if is_master && let Some(node) = old.machine.and_then(Machine::node) {
             control_plane::add(facts, node, next, &mut created, &mut next_profile)?;
         }
-        let running = nodes::with_changes_in_cloud(facts, old, created.clone());
+        let running = nodes::with_later_changes(facts, old, created.clone());
         Ok(Profiles { created, running, next: next_profile, is_master })
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     description::File,
     flags,
     foreign::{
-        cluster_api::{BlockDevice, Role, ServerSpec, Volume},
+        cluster_api::{BlockDevice, Machine, Role, ServerSpec, Volume},
         only,
     },
     hardware::{CONTAINERS_DEVICE, ETCD_DEVICE},
@@ -83,8 +83,14 @@ pub(super) fn created(facts: &Facts, originals: &Originals, old: OldNode<'_>) ->
     Ok(profile)
 }
 
-/// Adds what users or other controllers have done to a server since its creation.
-pub(super) fn with_changes_in_cloud(facts: &Facts, old: OldNode<'_>, mut profile: Profile) -> Profile {
+/// Adds what users or other controllers have done to a server and its Node since their creation.
+pub(super) fn with_later_changes(facts: &Facts, old: OldNode<'_>, mut profile: Profile) -> Profile {
+    let name = old.machine.and_then(Machine::node);
+    if let Some(node) = facts.nodes.iter().find(|node| Some(node.name.as_str()) == name) {
+        for key in &node.taints {
+            set(&mut profile, &format!("taint:{key}"), "the taint");
+        }
+    }
     let Some(server) = old.machine.and_then(|machine| facts.server(machine.server()?)) else {
         return profile;
     };
@@ -93,10 +99,13 @@ pub(super) fn with_changes_in_cloud(facts: &Facts, old: OldNode<'_>, mut profile
     if profile.contains_key(ZONE) {
         set(&mut profile, ZONE, server.zone.as_str());
     }
-    if let Some(groups) = facts.ports_of(&server.id).first().and_then(|port| port.security_groups.as_ref()) {
+    let Some(port) = facts.ports_of(&server.id).first().copied() else { return profile };
+    if let Some(groups) = &port.security_groups {
         profile.remove(SECURITY_GROUPS);
         add_security_groups(&mut profile, groups);
     }
+    let pairs = Vec::from_iter(port.allowed_address_pairs.iter().map(|pair| pair.ip_address.as_str()));
+    set(&mut profile, "address_pairs", &pairs.join(", "));
     profile
 }
 

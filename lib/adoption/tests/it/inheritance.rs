@@ -1,6 +1,6 @@
 //! The settings that new nodes inherit from the recorded clusters.
 
-use adoption::{Driver, Originals, foreign::Objects};
+use adoption::{Originals, foreign::Objects};
 use serde_json::{Value, json};
 
 use super::recorded;
@@ -8,25 +8,18 @@ use super::recorded;
 const AUTHENTICATION: &str = "authentication-token-webhook-config-file";
 const AUTHORIZATION: &str = "authorization-webhook-config-file";
 
-/// Adds what the recording lacks, and returns the request that holds the cluster.
+/// Returns the request that holds the cluster, with this API server and with keys, which no recording has.
 pub(super) fn request(mut evidence: Value, api_server: Value, command: &[&str]) -> Value {
-    evidence["cluster"]["stack_id"] = evidence["cluster"]["cluster_id"].clone();
-    evidence["resources"]["balancer"][0]["vip_address"] = json!("10.0.0.2");
-    for port in evidence["resources"]["port"].as_array_mut().unwrap() {
-        port["fixed_ips"] = json!([{"ip_address": "10.0.0.3"}]);
-    }
     let mut objects = Objects::default();
-    let mut groups = Vec::new();
+    let admission = format!("{}-admission-configuration", evidence["cluster"]["stack_id"].as_str().unwrap());
+    let data = json!({"admission-configuration.yaml": "eA=="});
+    objects.add(json!({"kind": "Secret", "metadata": {"name": admission}, "data": data})).unwrap();
     for object in evidence["objects"].as_array().unwrap() {
-        if let Some(id) = object.pointer("/spec/template/spec/serverGroup/id") {
-            groups.push(json!({"id": id, "policy": "soft-anti-affinity"}));
-        }
         let mut object: Value =
             serde_json::from_str(&object.to_string().replace("(not recorded)", "eA==")).unwrap();
         object["data"] = json!({"tls.crt": "eA==", "tls.key": "eA=="});
         objects.add(object).unwrap();
     }
-    evidence["resources"]["server_group"] = groups.into();
     evidence["configuration"] = json!({"apiVersion": "kubeadm.k8s.io/v1beta4", "apiServer": api_server});
     evidence["static_pods"] =
         json!([{"node": "master", "component": "kube-apiserver", "command": command, "mounts": []}]);
@@ -37,7 +30,8 @@ pub(super) fn request(mut evidence: Value, api_server: Value, command: &[&str]) 
         ..Originals::default()
     };
     let evidence = serde_json::from_value(evidence).unwrap();
-    adoption::import_request(&evidence, Driver::ClusterApi, &originals).unwrap()
+    let driver = adoption::inspect(&evidence).driver.unwrap();
+    adoption::import_request(&evidence, driver, &originals).unwrap()
 }
 
 fn describe(api_server: Value, command: &[&str]) -> Value {

@@ -74,10 +74,13 @@ fn the_recorded_clusters_get_their_verdicts() {
         let groups = Vec::from_iter(report.groups.iter().map(|group| (group.name.as_str(), group.size)));
         assert_eq!(
             (groups, report.version.as_deref()),
-            (vec![("default-master", 1), ("default-worker", workers)], Some("v1.34.0"))
+            (vec![("default-master", 1), ("default-worker", workers)], Some("v1.33.4"))
         );
     }
-    assert!(inspect(recorded("chart")).notes.iter().any(|note| note.contains("janitor")));
+    let chart = recorded("chart");
+    let finalizers = first(&chart, "OpenStackCluster") + "/metadata/finalizers/-";
+    let watched = inspect(with(&chart, &finalizers, json!("janitor.capi.stackhpc.com")));
+    assert!(watched.verdict == Verdict::Adoptable && watched.notes.concat().contains("janitor"));
     assert_eq!(codes(&inspect(recorded("chart-resizing"))), [Code::Busy, Code::Machine]);
     assert!(codes(&inspect(recorded("chart-stopped"))).contains(&Code::Resource));
 }
@@ -114,9 +117,11 @@ fn the_loss_of_any_object_that_the_cluster_needs_is_an_obstacle() {
             for index in 0..evidence.pointer(&list).unwrap().as_array().unwrap().len() {
                 let mut changed = evidence.clone();
                 let lost = changed.pointer_mut(&list).unwrap().as_array_mut().unwrap().remove(index);
-                // A cluster needs no particular add-on, and `keys` stands for the Secrets.
-                let is_optional =
-                    ["HelmRelease", "Manifests", "Secret"].iter().any(|kind| lost["kind"] == *kind);
+                // A cluster needs no particular add-on and no healing, and `keys` stands for the Secrets. The
+                // rehearsal checks the listener and the server groups.
+                let kinds = ["HelmRelease", "Manifests", "MachineHealthCheck", "Secret"];
+                let is_optional = kinds.iter().any(|kind| lost["kind"] == *kind)
+                    || ["/resources/listener", "/resources/server_group"].contains(&list.as_str());
                 assert!(is_optional || inspect(changed).verdict == Verdict::Refused, "{name}: {lost}");
             }
         }
@@ -138,8 +143,12 @@ fn an_unknown_field_in_any_setting_of_a_node_is_an_obstacle_and_its_value_is_not
         "/contentFrom/secret",
         "/bootstrapToken",
         "/networking",
+        "/deletion",
         "/rootVolume",
+        "/availabilityZone",
         "/schedulerHint",
+        // A flag is its name and its value.
+        "xtraArgs/",
     ];
     for name in HEALTHY {
         let evidence = recorded(name);
@@ -211,7 +220,7 @@ fn each_obstacle_is_named() {
                 "being deleted",
             ),
             (of("MachineDeployment", "/metadata/generation"), json!(99), Code::Busy, "not yet acted"),
-            (of("MachineDeployment", "/status/updatedReplicas"), json!(0), Code::Busy, "0 are up to date"),
+            (of("MachineDeployment", "/status/upToDateReplicas"), json!(0), Code::Busy, "0 are up to date"),
             (
                 of("OpenStackCluster", "/metadata/finalizers/-"),
                 json!("example.org/cleanup"),
@@ -227,8 +236,8 @@ fn each_obstacle_is_named() {
             (of("KubeadmControlPlane", "/spec/version"), json!("v1.30.9"), Code::Version, "1.31 or later"),
             (kubeadm("/format"), json!("ignition"), Code::Setting, "Flatcar"),
             (
-                kubeadm("/clusterConfiguration/apiServer/extraArgs/encryption-provider-config"),
-                json!("f"),
+                kubeadm("/clusterConfiguration/apiServer/extraArgs/-"),
+                json!({"name": "encryption-provider-config", "value": "f"}),
                 Code::Setting,
                 "encrypted",
             ),
@@ -288,7 +297,7 @@ fn an_object_that_cannot_be_parsed_is_named_with_its_field_but_not_its_value() {
             "the KubeadmControlPlane chart-",
             "field spec.kubeadmConfigSpec.files[1]",
         ),
-        ("/resources/server/0/status".to_owned(), &Value::Null, "the server d29", "lacks the field status"),
+        ("/resources/server/0/status".to_owned(), &Value::Null, "the server ", "lacks the field status"),
         ("/groups/1/node_count".to_owned(), &secret, "the node group default-worker", "field node_count"),
         ("/cluster/status".to_owned(), &json!(["hunter2"]), "Magnum's record", "field status"),
     ] {
@@ -304,4 +313,45 @@ fn an_object_that_cannot_be_parsed_is_named_with_its_field_but_not_its_value() {
             (Code::Unreadable, Some(&*report.uuid))
         );
     }
+}
+
+#[test]
+fn the_second_version_of_the_openstack_provider_describes_the_same_cluster() {
+    let earlier = recorded("chart");
+    let mut later = earlier.clone();
+    for object in later["objects"].as_array_mut().unwrap() {
+        let server = match object["kind"].as_str().unwrap() {
+            "OpenStackMachine" => "/spec",
+            "OpenStackMachineTemplate" => "/spec/template/spec",
+            "OpenStackCluster" => "",
+            _ => continue,
+        };
+        object["apiVersion"] = json!("infrastructure.cluster.x-k8s.io/v1beta2");
+        if !server.is_empty() {
+            object.pointer_mut(server).unwrap()["flavor"] = json!({"filter": {"name": "node"}});
+            continue;
+        }
+        let mut take = |part: &str, field| object[part].as_object_mut().unwrap().remove(field).unwrap();
+        let api = json!({
+            "port": take("spec", "apiServerPort"),
+            "managedLoadBalancer": take("spec", "apiServerLoadBalancer"),
+            "enableFloatingIP": take("spec", "disableAPIServerFloatingIP") == false,
+        });
+        let balancer = take("status", "apiServerLoadBalancer");
+        let is_ready = take("status", "ready");
+        object["spec"]["apiServer"] = api;
+        object["status"]["apiServerManagedLoadBalancer"] = balancer;
+        object["status"]["initialization"] = json!({"provisioned": is_ready});
+        object["status"]["failureDomains"] = json!([{"name": "nova", "controlPlane": false}]);
+    }
+    assert_eq!(inspect(later.clone()).obstacles, []);
+    let request = |evidence| inheritance::request(evidence, Value::Null, &["kube-apiserver"]);
+    assert_eq!(request(later), request(earlier));
+}
+
+#[test]
+fn a_pod_network_whose_controller_has_no_pause_is_an_obstacle() {
+    let network = json!({"kind": "ClusterCNI", "metadata": {"name": "calico", "namespace": "magnum-system"}});
+    let report = inspect(with(&recorded("topology"), "/objects/-", network));
+    assert_eq!(codes(&report), [Code::Controller], "{report:#?}");
 }

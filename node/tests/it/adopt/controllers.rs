@@ -1,6 +1,9 @@
 //! The old side of an adoption: Magnum's rows, the recorded objects of a management cluster, and a model of
 //! Cluster API's controllers.
 
+mod case;
+mod etcd;
+
 use std::{net::Ipv4Addr, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -12,11 +15,14 @@ use testkit::backend::{
     magnum::{Machine, MagnumCluster, OWNER_ANNOTATION},
 };
 
-use super::{complete, control_plane, list, read_recording, revive_spec};
+use self::etcd::Etcd;
+use super::{control_plane, list, read_recording, revive_spec};
 
 pub(super) const NAME: &str = MagnumCluster::RELEASE;
 /// The end of the name of a worker that got no server.
 pub(super) const FAILED_MACHINE: &str = "-failed";
+/// That of the recorded cluster.
+pub(super) const VERSION: &str = "v1.33.4";
 const NAMESPACE: &str = "magnum-demo";
 const MASTER: &str = "node-role.kubernetes.io/control-plane";
 const SYSTEM: &str = "/api/v1/namespaces/kube-system";
@@ -36,9 +42,14 @@ pub(super) struct Controllers {
     pub management: Kubernetes,
     /// The cluster's own API.
     pub workload: Kubernetes,
+    /// Only a drawn cluster has one.
+    pub etcd: Option<Etcd>,
     pub rows: Rows,
     /// The content of Magnum's rows.
     pub saved: Value,
+    /// The path of the Secret with which the janitor and Cluster API delete a tenant's resources.
+    pub credentials: String,
+    cluster_path: String,
     /// The paths of the objects that belong to the cluster, and of those that belong to another.
     own: Vec<String>,
     foreign: Vec<String>,
@@ -85,7 +96,9 @@ fn recording(cluster: &MagnumCluster, image: &Value, port: u16) -> Value {
     for (field, new) in [("uuid", MagnumCluster::UUID), ("cluster_id", NAME), ("project_id", "demo")] {
         replace(&old["cluster"][field], new);
     }
-    let recorded = recorded.replace(r#""flavor": "node""#, r#""flavor": "m1.small""#);
+    let recorded = recorded.replace(r#": "node""#, r#": "m1.small""#);
+    // The tests of the autoscaler turn it on themselves.
+    let recorded = recorded.replace("/cluster-api-autoscaler-node-group-", "/unused-");
     serde_json::from_str(
         &recorded.replace(":6443", &format!(":{port}")).replace(": 6443", &format!(": {port}")),
     )
@@ -112,8 +125,7 @@ impl Controllers {
             balancer["members"][0]["protocol_port"] = port.into();
             (cluster, cloud.resources.list("images")[0]["id"].clone())
         });
-        let mut recorded = recording(&cluster, &image, port);
-        complete(&mut recorded);
+        let recorded = recording(&cluster, &image, port);
         let mut saved = json!({"cluster": recorded["cluster"], "groups": recorded["groups"]});
         saved["cluster"]["stack_id"] = NAME.into();
         saved["cluster"]["user_id"] = "demo".into();
@@ -125,8 +137,11 @@ impl Controllers {
             cluster,
             management,
             workload,
+            etcd: None,
             rows,
             saved,
+            credentials: path("Secret", "-cloud-credentials"),
+            cluster_path: path("Cluster", ""),
             own: Vec::new(),
             foreign: Vec::new(),
         };
@@ -159,10 +174,12 @@ impl Controllers {
             "admission-configuration.yaml",
             "plugins: []",
         ));
-        recorded.into_iter().for_each(|mut object| {
+        for mut object in recorded {
+            let later_group = text(&object["apiVersion"]).strip_suffix("/v1beta2");
+            self.management.later_groups.extend(later_group.map(str::to_owned));
             revive_spec(&mut object);
             self.add(object);
-        });
+        }
         let MagnumCluster { ca, etcd, front_proxy, accounts, .. } = &self.cluster;
         for (suffix, pair) in [("-ca", ca), ("-etcd", etcd), ("-proxy", front_proxy), ("-sa", accounts)] {
             let data =
@@ -187,10 +204,13 @@ impl Controllers {
 
     /// Adds a ready Node with a pod of the tenant.
     pub(super) fn register(&mut self, Machine { name, server, address, is_master, .. }: &Machine) {
+        if *is_master && let Some(etcd) = &self.etcd {
+            etcd.join(address);
+        }
         let status = json!({
             "addresses": [{"type": "InternalIP", "address": address}],
             "conditions": [{"type": "Ready", "status": "True"}],
-            "nodeInfo": {"kubeletVersion": "v1.34.0", "bootID": server},
+            "nodeInfo": {"kubeletVersion": self.saved["cluster"]["coe_version"].as_str().unwrap_or(VERSION), "bootID": server},
         });
         let labels = if *is_master { json!({MASTER: ""}) } else { json!({}) };
         let spec = json!({"providerID": format!("openstack:///{server}")});
@@ -207,7 +227,7 @@ impl Controllers {
         let pods = self.workload.list("/api/v1/namespaces/default/pods");
         let evicted = pods.iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_string());
         evicted.for_each(|pod| self.workload.remove(&path_of(pod).unwrap()));
-        let cluster = self.management.get(&path("Cluster", ""));
+        let cluster = self.management.get(&self.cluster_path);
         if cluster.is_null() || cluster["spec"]["paused"] == true {
             return;
         }
@@ -248,7 +268,7 @@ impl Controllers {
 
     /// Ends the Cluster's pause, as an operator might by mistake.
     pub(super) fn resume(&mut self) {
-        self.management.patch(&path("Cluster", ""), &json!({"spec": {"paused": false}}));
+        self.management.patch(&self.cluster_path, &json!({"spec": {"paused": false}}));
         self.reconcile();
     }
 
@@ -271,11 +291,6 @@ impl Controllers {
             .into_iter()
             .filter(|object| PAUSABLE.contains(&text(&object["kind"])) && fits(object));
         objects.map(|object| text(&object["metadata"]["name"]).to_owned()).collect()
-    }
-
-    /// With this Secret, the janitor and Cluster API delete a tenant's resources.
-    pub(super) fn credentials() -> String {
-        path("Secret", "-cloud-credentials")
     }
 
     /// Responds as `magnum_host.py` does.

@@ -4,9 +4,9 @@
 use std::{
     collections::BTreeSet,
     fs,
-    net::Ipv4Addr,
+    net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
-    process::{Output, Stdio},
+    process::{Command, Output, Stdio},
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -53,6 +53,7 @@ const TOKENS: &str = "[[token]]\ntoken = 'secret'\nproject_id = 'demo'\nuser_id 
 /// One loop removes all objects after the commit, and each repetition costs a hundred lists. So only the one
 /// that the janitor watches and the last one are interrupted.
 const SAMPLED_REMOVALS: [&str; 2] = ["/openstackclusters/", "/clusters/"];
+const MAGNUM_API: &str = "/magnum/v1";
 const WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,9 +82,9 @@ pub(super) struct State {
 impl State {
     /// Records a change before its effect, and selects its interruption.
     fn change(&mut self, line: String) -> Option<Interruption> {
-        let credentials = Controllers::credentials();
-        let removes = line.starts_with("management DELETE") && !line.ends_with(&credentials);
-        if removes && !line.ends_with(FAILED_MACHINE) && self.old.management.get(&credentials).is_object() {
+        let credentials = &self.old.credentials;
+        let removes = line.starts_with("management DELETE") && !line.ends_with(credentials);
+        if removes && !line.ends_with(FAILED_MACHINE) && self.old.management.get(credentials).is_object() {
             self.violations.push(format!("{line}, while the controllers have their credentials"));
         }
         let earlier = self.changes.iter().filter(|other| **other == line).count();
@@ -138,6 +139,14 @@ impl State {
     fn call_kubernetes(&mut self, is_management: bool, head: &Parts, body: &[u8]) -> Response<Body> {
         let request = KubernetesRequest::read("", head, body).unwrap();
         let path = head.uri.path();
+        if let Some(etcd) = self.old.etcd.as_ref().filter(|_| path.ends_with("/portforward")) {
+            return etcd.forward_port(head.clone());
+        }
+        if let Some(version) =
+            self.old.saved["cluster"]["coe_version"].as_str().filter(|_| path == "/version")
+        {
+            return listener::response(Answer::plain(200, json!({"gitVersion": version})));
+        }
         // The member labels its Nodes, and creates roles and a ConfigMap.
         let is_of_command = path.ends_with("/eviction")
             || (path.contains("/nodes/") && !String::from_utf8_lossy(body).contains("labels"));
@@ -202,12 +211,16 @@ impl Front {
         .await
     }
 
-    /// Serves Magnum's host, the management cluster and the members.
+    /// Serves Magnum's host and API, the management cluster and the members.
     async fn serve(self, head: Parts, body: Bytes) -> Result<Response<Body>, Lost> {
         let path = head.uri.path();
         let is_dry_run = head.headers.contains_key("jeroboam-dry-run");
         if path == "/magnum" {
             return Ok(listener::response(self.lock().call_magnum(&body)));
+        } else if let Some(path) = path.strip_prefix(MAGNUM_API) {
+            let shown = self.lock().old.show_in_magnum(path);
+            let status = if shown.is_some() { 200 } else { 404 };
+            return Ok(listener::response(Answer::plain(status, shown.unwrap_or_default())));
         } else if !path.starts_with("/v1/") {
             return Ok(self.lock().call_kubernetes(true, &head, &body));
         } else if path == "/v1/jeroboam/backup" {
@@ -244,7 +257,7 @@ pub(super) struct Handover {
     directory: TempDir,
 }
 
-fn start_member(directory: &TempDir, identity: &str) -> Member {
+fn start_member(directory: &TempDir, identity: &str, settings: &[(&str, &str)]) -> Member {
     let mut member = Member::new(directory.path());
     let keyring = secrets::Keyring::generate().unwrap();
     let now_ms = OsWallClock.now_ms();
@@ -277,20 +290,31 @@ fn start_member(directory: &TempDir, identity: &str) -> Member {
     for (key, value) in cloud.into_iter().chain([("api_url", "https://127.0.0.1:1")]) {
         member.set(&format!("drivers.openstack.{key}"), value);
     }
+    for (key, value) in settings {
+        member.set(key, value);
+    }
     member.start(&["--bootstrap"]);
     member.status();
     member
 }
 
 impl Handover {
+    /// Runs the recorded cluster of magnum-capi-helm, whose template the member has.
     pub(super) fn new() -> Self {
+        let new = Self::of(&[], |backend| Controllers::new(backend, crate::free_port()));
+        new.add_template();
+        new
+    }
+
+    /// Runs any cluster, and a member with these further settings.
+    pub(super) fn of(settings: &[(&str, &str)], old: impl FnOnce(Backend) -> Controllers) -> Self {
         let backend = block_on(Backend::start_cloud()).unwrap();
         let directory = tempfile::tempdir().unwrap();
-        let member = start_member(&directory, &backend.identity());
-        let port = crate::free_port();
-        let old = Controllers::new(backend, port);
-        let tls =
-            Tls::issue(&old.cluster.ca.certificate, &old.cluster.ca.key, Ipv4Addr::LOCALHOST.into()).unwrap();
+        let member = start_member(&directory, &backend.identity(), settings);
+        let old = old(backend);
+        let url = old.saved["cluster"]["api_address"].as_str().unwrap();
+        let api: SocketAddr = url.trim_start_matches("https://").parse().unwrap();
+        let tls = Tls::issue(&old.cluster.ca.certificate, &old.cluster.ca.key, api.ip()).unwrap();
         let (stage, changes, violations, interrupted) = Default::default();
         let state = Arc::new(Mutex::new(State {
             old,
@@ -316,21 +340,20 @@ impl Handover {
             let others = Listener::start((Ipv4Addr::LOCALHOST, 0).into(), move |head, body| {
                 first.clone().serve(head, body)
             });
-            [others, Listener::start((Ipv4Addr::LOCALHOST, port).into(), of_cluster)].map(Result::unwrap)
+            [others, Listener::start(api, of_cluster)].map(Result::unwrap)
         });
         listeners[1].set_tls(&tls).unwrap();
         write_kubeconfig(directory.path(), &listeners[0].url());
         fs::write(directory.path().join("python"), PYTHON).unwrap();
         let mut new = Self { front, listeners, member, directory };
-        new.add_template();
+        // The member refuses templates until it has raised the cluster version.
+        new.until("GET /v1/jeroboam/status", &Value::Null, |answer| {
+            answer.body["cluster_version"] == model::VERSION
+        });
         new
     }
 
-    /// The member refuses it until it has raised the cluster version.
-    fn add_template(&mut self) {
-        self.until("GET /v1/jeroboam/status", &Value::Null, |answer| {
-            answer.body["cluster_version"] == model::VERSION
-        });
+    fn add_template(&self) {
         let template = json!({
             "name": "t",
             "coe": "kubernetes",
@@ -408,28 +431,44 @@ impl Handover {
             .unwrap()
     }
 
-    /// Runs `jeroboam adopt` once, and checks that it has broken no rule.
+    pub(super) fn set_api_open(&self, is_open: bool) {
+        self.listeners[1].set_open(is_open);
+    }
+
+    /// Returns a command with the credentials of the cloud's administrator.
+    fn administer(&self, arguments: &str) -> Command {
+        let mut command = jeroboam(&Vec::from_iter(arguments.split(' ')));
+        command.envs([("OS_USER_ID", "admin"), ("OS_PROJECT_ID", "admin"), ("OS_PASSWORD", PASSWORD)]);
+        command.env("OS_AUTH_URL", self.state().old.backend.identity()).current_dir(self.directory.path());
+        command
+    }
+
+    /// Imports Magnum's template, as an operator does before an adoption.
+    pub(super) fn import_template(&self) -> Output {
+        let url = self.listeners[0].url();
+        let mut command = self.administer(&format!("import magnum --from {url}{MAGNUM_API} --to {url}/v1"));
+        if let Some(driver) = self.state().old.saved["template"]["driver"].as_str() {
+            command.arg(format!("--map-driver={driver}=openstack"));
+        }
+        command.output().unwrap()
+    }
+
+    pub(super) fn inspect(&self) -> Output {
+        let url = self.listeners[0].url();
+        let arguments = format!("adopt inspect --json --kubeconfig kubeconfig --from {url}{MAGNUM_API}");
+        self.administer(&arguments).output().unwrap()
+    }
+
+    /// Runs a step of `jeroboam adopt` once, and checks that it has broken no rule.
     #[track_caller]
     pub(super) fn run(&self, arguments: &str) -> Output {
         let url = self.listeners[0].url();
         let port = self.listeners[0].address().port();
-        let mut command = jeroboam(&["adopt"]);
-        command
-            .args(arguments.split(' '))
-            .args("--kubeconfig kubeconfig --settle 0s --timeout 60s --to".split(' '))
-            .arg(format!("{url}/v1"));
-        command
-            .arg("--magnum-python")
-            .arg(format!("python3 -I -S python {port}"))
-            .current_dir(self.directory.path());
-        command.envs([("OS_USER_ID", "admin"), ("OS_PROJECT_ID", "admin"), ("OS_PASSWORD", PASSWORD)]);
+        let options = format!("--kubeconfig kubeconfig --settle 0s --timeout 60s --to {url}/v1");
+        let mut command = self.administer(&format!("adopt {arguments} {options}"));
+        command.arg("--magnum-python").arg(format!("python3 -I -S python {port}"));
         let mut state = self.state();
-        let child = command
-            .env("OS_AUTH_URL", state.old.backend.identity())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
+        let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         state.command = Some(Pid::from_raw(child.id().try_into().unwrap()));
         state.changes = Vec::new();
         drop(state);

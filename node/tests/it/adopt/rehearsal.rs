@@ -59,14 +59,40 @@ fn a_server_that_its_tenant_has_changed_is_shown_but_is_no_obstacle() {
     site.edit(|recorded| {
         recorded["resources"]["server"][0]["flavor"] = json!({"original_name": "larger"});
         recorded["resources"]["port"][0]["security_groups"] = json!(["of-the-tenant"]);
+        recorded["resources"]["port"][0]["allowed_address_pairs"] = json!([{"ip_address": "10.0.0.250"}]);
     });
+    let worker = site.state.lock().unwrap().recorded["nodes"][1]["name"].clone();
+    let taints = json!([{"key": "example.org/gpu"}, {"key": "node.kubernetes.io/unschedulable"}]);
+    let patch = json!({"spec": {"taints": taints}});
+    site.cluster.with(|api| api.patch(&format!("/api/v1/nodes/{}", worker.as_str().unwrap()), &patch));
     let (status, report) = site.report(ARGUMENTS);
     assert_eq!(status, Some(0), "{report:#}");
-    for (setting, running) in [("flavor", "larger"), ("security_groups", "of-the-tenant")] {
+    assert_eq!(difference(&report, "taint:node.kubernetes.io/unschedulable"), Value::Null);
+    for (setting, running) in [
+        ("flavor", "larger"),
+        ("security_groups", "of-the-tenant"),
+        ("address_pairs", "10.0.0.250"),
+        ("taint:example.org/gpu", "the taint"),
+    ] {
         let found = difference(&report, setting);
         assert_eq!(found["running"], running, "{report:#}");
         assert!(found["explanation"].as_str().unwrap().contains("changed since its creation"), "{found}");
     }
+}
+
+#[test]
+fn the_inspection_names_what_new_nodes_need_and_the_cloud_no_longer_offers() {
+    let site = Site::new("topology");
+    site.edit(|recorded| {
+        recorded["image_status"] = json!("deactivated");
+        recorded["volume_types"] = json!([{"id": "1", "name": "renamed"}]);
+    });
+    let (status, report) = site.report(ARGUMENTS);
+    let notes = report["notes"].to_string();
+    assert_eq!(status, Some(0), "{report:#}");
+    assert!(notes.contains("new nodes of default-master fail, because the zone zone-c is gone"), "{notes}");
+    assert!(notes.contains("the volume type __DEFAULT__ is gone"), "{notes}");
+    assert!(notes.contains("is deactivated") && !notes.contains("zone-b"), "{notes}");
 }
 
 #[test]

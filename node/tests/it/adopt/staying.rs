@@ -1,4 +1,5 @@
-//! A cluster that stays `managed` is autoscaled, and `go-back` leaves nothing of that.
+//! A cluster that stays `managed` gets workers like its old ones. It is autoscaled, and `go-back` leaves
+//! nothing of that.
 
 use serde_json::{Value, json};
 use testkit::backend::magnum::MagnumCluster;
@@ -6,6 +7,7 @@ use testkit::backend::magnum::MagnumCluster;
 use super::{controllers::NAME, handover::Handover, steps::said};
 
 const UUID: &str = MagnumCluster::UUID;
+const GROUPS: &str = "/apis/cluster.x-k8s.io/v1beta2/namespaces/magnum-demo/machinedeployments";
 const DEPLOYMENT: &str = "/apis/apps/v1/namespaces/kube-system/deployments/jeroboam-autoscaler";
 const SECRET: &str = "/api/v1/namespaces/kube-system/secrets/jeroboam-autoscaler";
 const ROLE: &str = "/apis/rbac.authorization.k8s.io/v1/clusterroles/jeroboam-autoscaler";
@@ -15,10 +17,28 @@ impl Handover {
     fn autoscale(&self) {
         let size = "cluster.x-k8s.io/cluster-api-autoscaler-node-group";
         let bounds = json!({format!("{size}-min-size"): "1", format!("{size}-max-size"): "7"});
-        let path = format!(
-            "/apis/cluster.x-k8s.io/v1beta1/namespaces/magnum-demo/machinedeployments/{NAME}-default-worker"
-        );
+        let path = format!("{GROUPS}/{NAME}-default-worker");
         self.state().old.management.patch(&path, &json!({"metadata": {"annotations": bounds}}));
+    }
+
+    /// Adds the group `infra` without nodes. The chart gives it the servers of the default group, whatever its
+    /// row in Magnum says.
+    fn add_group(&self, fields: &Value) {
+        let old = &mut self.state().old;
+        let default = old.management.get(&format!("{GROUPS}/{NAME}-default-worker")).to_string();
+        let renamed = default.replace(r#""default-worker""#, r#""infra""#);
+        let mut group: Value = serde_json::from_str(&renamed).unwrap();
+        group["metadata"]["name"] = json!(format!("{NAME}-infra"));
+        group["spec"]["replicas"] = json!(0);
+        group["status"]["upToDateReplicas"] = json!(0);
+        old.management.set(&format!("{GROUPS}/{NAME}-infra"), group);
+
+        let mut row = old.saved["groups"][1].clone();
+        row.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        row["name"] = json!("infra");
+        row["uuid"] = json!("0b8f6f0e-5a0c-4a53-9d0e-6f1d6a1c7e11");
+        row["node_count"] = json!(0);
+        old.saved["groups"].as_array_mut().unwrap().push(row);
     }
 
     #[track_caller]
@@ -66,4 +86,18 @@ fn the_health_says_so_if_the_members_serve_no_autoscaler() {
     assert!(said(&site.run("manage chart")).contains("only if the members have autoscaler.advertise"));
     site.await_warning(|warning| warning.is_some_and(|text| text.contains("set autoscaler.advertise")));
     assert_eq!(site.state().old.workload.get(DEPLOYMENT), Value::Null);
+}
+
+#[test]
+fn the_settings_of_a_further_group_that_its_driver_has_ignored_reach_no_worker() {
+    let mut site = Handover::new();
+    site.add_group(&json!({"labels": {"boot_volume_size": "33"}, "docker_volume_size": 100}));
+    said(&site.run("manage chart"));
+    let resize = json!({"nodegroup": "infra", "node_count": 1});
+    assert_eq!(site.send(&format!("POST /v1/clusters/{UUID}/actions/resize"), &resize).status, 202);
+    site.until(&format!("GET /v1/jeroboam/adoptions/{UUID}"), &Value::Null, |answer| {
+        answer.body["servers"][3].is_string()
+    });
+    let changes = site.cloud_changes();
+    assert!(changes.iter().all(|request| !request.contains("volumes")), "{changes:?}");
 }

@@ -9,7 +9,7 @@ use testkit::backend::{
 };
 
 use super::{
-    controllers::{NAME, Rows},
+    controllers::{NAME, Rows, VERSION},
     handover::{
         Handover,
         Interruption::{self, Kill, Refuse},
@@ -80,7 +80,7 @@ impl Handover {
         let server = self.resources("servers").pop().unwrap();
         let port =
             self.resources("ports").into_iter().find(|port| port["device_id"] == server["id"]).unwrap();
-        let join = json!({"token": join_token(&server), "claim": server["id"], "kubeadm_version": "v1.34.0"});
+        let join = json!({"token": join_token(&server), "claim": server["id"], "kubeadm_version": VERSION});
         self.until("POST /v1/join", &join, |answer| answer.status == 200);
         let [server, port, address] = [&server["id"], &port["id"], &port["fixed_ips"][0]["ip_address"]]
             .map(|id| id.as_str().unwrap().to_owned());
