@@ -198,8 +198,9 @@ class Machine:
         resolver.unlink(missing_ok=True)
         resolver.write_text("".join(f"nameserver {address}\n" for address in addresses))
 
-    def attach(self, volume_id: str, device: str) -> None:
+    def attach(self, volume_id: str, device: str, tag: str | None = None) -> None:
         self.state["volumes"][volume_id] = device
+        self.state.setdefault("tags", {})[volume_id] = tag
         self.save()
         if self.pid():
             self.show_volume(volume_id)
@@ -215,17 +216,19 @@ class Machine:
         del self.state["volumes"][volume_id]
         self.save()
 
-    def volume_paths(self, volume_id: str) -> tuple[Path, Path]:
-        """The device node, and the link that udev would make for a virtio disk."""
-        devices = Path(f"/proc/{self.pid()}/root/dev")
-        return devices / self.state["volumes"][volume_id], devices / f"disk/by-id/virtio-{volume_id[:20]}"
+    def volume_paths(self, volume_id: str) -> list[Path]:
+        """The device node, the link that udev would make for a virtio disk, and the one that Cluster API's images make for a tag."""
+        devices, tag = Path(f"/proc/{self.pid()}/root/dev"), self.state.get("tags", {}).get(volume_id)
+        links = [f"disk/by-id/virtio-{volume_id[:20]}", *([f"disk/openstack/by-tag/{tag}"] if tag else [])]
+        return [devices / name for name in (self.state["volumes"][volume_id], *links)]
 
     def show_volume(self, volume_id: str) -> None:
         loop = run("losetup", "--find", "--show", VOLUMES / volume_id).strip()
-        node, link = self.volume_paths(volume_id)
+        node, *links = self.volume_paths(volume_id)
         os.mknod(node, stat.S_IFBLK | 0o660, os.stat(loop).st_rdev)
-        link.parent.mkdir(parents=True, exist_ok=True)
-        link.symlink_to(f"../../{node.name}")
+        for link in links:
+            link.parent.mkdir(parents=True, exist_ok=True)
+            link.symlink_to(os.path.relpath(node, link.parent))
 
     def console_log(self) -> str:
         files = [self.directory / "console", Path(self.state["disk"]) / "var/log/cloud-init-output.log"]

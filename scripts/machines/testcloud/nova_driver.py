@@ -69,6 +69,10 @@ class Driver(fake.FakeDriverWithoutFakeNodes):
     def get_console_output(self, context: Any, instance: Any) -> str:
         return existing(instance).console_log()
 
+    def default_root_device_name(self, instance: Any, image_meta: Any, root_bdm: Any) -> str:
+        """Nova names the further disks alike, and magnum-cluster-api relies on those of virtio."""
+        return "/dev/vda"
+
     def spawn(
         self,
         context: Any,
@@ -96,7 +100,7 @@ class Driver(fake.FakeDriverWithoutFakeNodes):
             machine.add_port(vif["id"], port_settings(vif, on_drive=bool(drive)))
         for volume, disk in volumes.items():
             if volume != boot_volume:
-                self.attach_volume(context, disk["connection_info"], instance, disk["mount_device"])
+                machine.attach(volume, disk["mount_device"].removeprefix("/dev/"), disk._bdm_obj.tag if drive else None)
         if power_on:
             existing(instance).start()
 
