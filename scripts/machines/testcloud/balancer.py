@@ -89,7 +89,8 @@ class Balancer:
         DIRECTORY.mkdir(exist_ok=True)
         file = DIRECTORY / f"{self.namespace}.cfg"
         file.write_text(f"global\nmaxconn 2000\nnbthread 1\n{self.config}\n")
-        # The old processes finish their connections.
+        # The old processes finish their connections. Those that they have not accepted yet move to the new one.
+        run("sysctl", "-q", "net.ipv4.tcp_migrate_req=1", namespace=self.namespace)
         run("haproxy", "-D", "-f", file, "-sf", *processes(self.namespace), namespace=self.namespace)
 
 
