@@ -2,7 +2,7 @@
 # A master of the driver `openstack`. The owner lets one master boot at a time, and sets $START: `init` for the first, `join` for the others
 # and their successors, `restore` for the successor of an only master, whose etcd data is on its volume, and `snapshot` for the first
 # master of a restore.
-# shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
+# shellcheck shell=bash disable=SC2154,SC2153,SC2034 # common.sh and the node's settings define and use these variables
 
 # A service: a new trust arrives in a Secret. systemd restarts it when the watch ends.
 follow() {
