@@ -73,7 +73,10 @@ pub(super) fn created(facts: &Facts, originals: &Originals, old: OldNode<'_>) ->
     add_labels(&mut profile, &inheritance::node_labels(old.labels(), Some(kubeadm)));
     for file in &kubeadm.files {
         match file.path.as_str() {
-            PROXY_FILE => switch(&mut profile, "proxy", true),
+            // Earlier releases of magnum-cluster-api write an empty one if there is no proxy.
+            PROXY_FILE => {
+                switch(&mut profile, "proxy", !file.content.is_empty() || file.content_from.is_some())
+            }
             // They only create a directory or a list.
             path if path.ends_with("/.keepdir") || path.ends_with("/.placeholder") => {}
             path => set(&mut profile, &format!("file:{path}"), "the file"),

@@ -141,3 +141,24 @@ fn labels_and_fields_that_the_driver_has_ignored_or_replaced_change_no_node() {
         assert_eq!((status, &after["differences"]), (Some(0), &before["differences"]), "{after:#}");
     }
 }
+
+#[test]
+fn only_a_file_with_content_stands_for_a_proxy() {
+    for (content, status) in [("", 0), ("eA==", 6)] {
+        let site = Site::new("topology");
+        site.edit(|recorded| {
+            let objects = recorded["objects"].as_array_mut().unwrap();
+            let template =
+                objects.iter_mut().find(|object| object["kind"] == "KubeadmConfigTemplate").unwrap();
+            let path = "/etc/systemd/system/containerd.service.d/proxy.conf";
+            let files = template["spec"]["template"]["spec"]["files"].as_array_mut().unwrap();
+            files.push(json!({"path": path, "encoding": "base64", "content": content}));
+        });
+        let (found, report) = site.report(ARGUMENTS);
+        assert_eq!(
+            (found, difference(&report, "proxy").is_null()),
+            (Some(status), status == 0),
+            "{report:#}"
+        );
+    }
+}
