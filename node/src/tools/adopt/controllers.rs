@@ -27,7 +27,8 @@ use super::management::{
     KUBEADM_TEMPLATES, Kind, Management, OPENSTACK_CLUSTERS, SERVER_TEMPLATES, namespace_of,
 };
 
-const RBAC: Api = Api::Fixed("/apis/rbac.authorization.k8s.io/v1");
+const RBAC_PATH: &str = "/apis/rbac.authorization.k8s.io/v1";
+const RBAC: Api = Api::Fixed(RBAC_PATH);
 const BUILT_IN: Api = Api::Fixed("/api/v1");
 
 const CLUSTERS: Kind = Kind::new(CORE, "clusters");
@@ -395,7 +396,22 @@ impl<'a> Controllers<'a> {
                 self.remove(kind, &name).await?;
             }
         }
+        if self.cluster().spec.topology.is_some() {
+            self.remove_rest_of_autoscaler().await?;
+        }
         self.remove(CLUSTERS, self.name).await
+    }
+
+    /// Only magnum-cluster-api's autoscaler has objects of these kinds, so the other driver's user need not be
+    /// allowed to delete them.
+    async fn remove_rest_of_autoscaler(&self) -> Result<()> {
+        let name = format!("{}-autoscaler", self.name);
+        self.remove(Kind::new(BUILT_IN, "services"), &name).await?;
+        for plural in ["clusterrolebindings", "clusterroles"] {
+            let path = format!("{RBAC_PATH}/{plural}/{}", encoded(&name));
+            self.management.change(Method::DELETE, &path, &Payload::Nothing).await?;
+        }
+        Ok(())
     }
 
     /// Returns the names of the objects that have the cluster's name or UUID in one of the drivers' labels.

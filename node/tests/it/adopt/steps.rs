@@ -220,3 +220,28 @@ fn go_back_replaces_a_machine_that_cluster_api_has_given_up() {
     said(&site.run("go-back chart"));
     assert_eq!(site.state().old.management.get(&machine), Value::Null);
 }
+
+#[test]
+fn commit_removes_the_further_objects_of_magnum_cluster_apis_autoscaler() {
+    let site = Handover::new();
+    said(&site.run("manage chart"));
+    let collections = [
+        "/api/v1/namespaces/magnum-demo/services",
+        "/apis/rbac.authorization.k8s.io/v1/clusterroles",
+        "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
+    ];
+    let cluster = format!("/apis/cluster.x-k8s.io/v1beta2/namespaces/magnum-demo/clusters/{NAME}");
+    site.state()
+        .old
+        .management
+        .patch(&cluster, &json!({"spec": {"topology": {"classRef": {"name": "magnum"}}}}));
+    for (collection, owner) in collections.iter().flat_map(|path| [(path, NAME), (path, "other")]) {
+        site.state().old.management.set(&format!("{collection}/{owner}-autoscaler"), json!({}));
+    }
+    said(&site.run("commit --yes --no-backup chart"));
+    for collection in collections {
+        let exists =
+            |owner| site.state().old.management.get(&format!("{collection}/{owner}-autoscaler")).is_object();
+        assert_eq!([NAME, "other"].map(exists), [false, true], "{collection}");
+    }
+}
