@@ -5,9 +5,11 @@ usage: cargo xtask machines in env TEST_CLOUD_DRIVER=openstack python tests/mach
 The members and `cargo xtask machines magnum` must run, and the step `create_chart` or `create_topology` of `magnum.py` must have.
 """
 
+import base64
 import http.client
 import json
 import shlex
+import ssl
 import subprocess
 import sys
 import threading
@@ -15,17 +17,32 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
+from urllib.parse import urlsplit
 
 from keystoneauth1.exceptions import Conflict, NotFound
 
+import hand_built
 import magnum
 import workloads
-from cloud import MEMBERS, WORK, Cluster, Json, Tenant, configure_members, eventually, log, run, run_step
+from cloud import MEMBERS, WORK, Cluster, Json, Tenant, configure_members, eventually, is_ready, log, machines, run, run_step
 from magnum import MANAGEMENT, management
 
-CSI_CLUSTER = "cinder.csi.openstack.org/cluster"
-CSI_VOLUME = "pvc-of-the-tenant"
 DRIVERS = ["k8s_capi_helm_v1", "k8s_cluster_api_ubuntu"]
+# The webhook's policy of either driver lets the tenant read this. Kubernetes' own roles do not.
+PODS = "/api/v1/namespaces/default/pods?limit=1"
+CSI = "cinder.csi.openstack.org"
+OPEN_PORT, CLOSED_PORT = 8081, 8082
+# A pod of `web` reports the ports of `backend` that it reaches.
+WEB = f"""mkdir -p /www/cgi-bin; echo hello >/www/index.html
+cat >/www/cgi-bin/ports <<'END'
+#!/bin/sh
+printf 'Content-Type: text/plain\\r\\n\\r\\n'
+timeout 25 wget -qO- http://$BACKEND_SERVICE_HOST:{OPEN_PORT}/
+timeout 2 wget -qO- http://$BACKEND_SERVICE_HOST:{CLOSED_PORT}/
+END
+chmod +x /www/cgi-bin/ports; exec httpd -f -p 8080 -h /www"""
+BACKEND = f"""mkdir /open /closed; echo open >/open/index.html; echo closed >/closed/index.html
+httpd -p {OPEN_PORT} -h /open; exec httpd -f -p {CLOSED_PORT} -h /closed"""
 
 
 class Subject:
@@ -55,6 +72,8 @@ class Subject:
         found = {text for node in nodes.values() for text in (node["spec"]["providerID"], node["status"]["nodeInfo"]["bootID"])}
         # Kubernetes lists the pods of a deleted Node for another minute.
         pods = (pod for pod in self.old.get("pods", "-A")["items"] if pod["spec"].get("nodeName") in nodes)
+        # Calico's Typha takes five minutes to end after an earlier step has removed a node.
+        pods = (pod for pod in pods if "deletionTimestamp" not in pod["metadata"])
         containers = (status for pod in pods for status in pod["status"].get("containerStatuses", []))
         return found | {status["containerID"] for status in containers if status["ready"]}
 
@@ -62,6 +81,38 @@ class Subject:
         nodes = self.old.nodes()
         is_worker = {name: "node-role.kubernetes.io/control-plane" not in node["metadata"]["labels"] for name, node in nodes.items()}
         return {name: server for name, server in self.old.servers().items() if is_worker[name]}
+
+    def masters(self) -> dict[str, str]:
+        return dict(self.old.servers().items() - self.workers().items())
+
+    def allowed_ranges(self) -> set[str]:
+        (listener,) = self.tenant.api.load_balancer.listeners(protocol_port=6443)
+        return set(listener.allowed_cidrs or ())
+
+    def old_autoscalers(self) -> int:
+        """The pods that the driver's autoscaler should have."""
+        deployments = json.loads(management("get", "deployments", "-A", "-o", "json"))["items"]
+        (own,) = (found for found in deployments if found["metadata"]["name"].startswith(f"{self.noted('name')}-autoscaler"))
+        return int(own["spec"]["replicas"])
+
+    def logs_in(self, token: str) -> bool:
+        """As kubectl does, this repeats a request whose connection fails, but not one that is refused."""
+        context = ssl.create_default_context(cadata=self.noted("ca"))
+        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+        for _ in range(3):
+            connection = http.client.HTTPSConnection(urlsplit(self.noted("api")).netloc, timeout=30, context=context)
+            if response := request(connection, PODS, {"Authorization": f"Bearer {token}"}):
+                return response[0] == 200
+            time.sleep(1)
+        return False
+
+    def check_masters(self) -> None:
+        """Each accepts a token that it cannot have cached, and keeps etcd on a volume."""
+        token = Tenant(self.tenant.name).api.auth_token
+        for name, server in self.masters().items():
+            curl = ["curl", "-sSfk", "--noproxy", "*", "-H", f"Authorization: Bearer {token}", f"https://127.0.0.1:6443{PODS}"]
+            assert json.loads(machines("exec", server, *curl))["kind"] == "PodList", name
+            machines("exec", server, "mountpoint", "/var/lib/etcd")
 
     def check_old_credentials(self) -> None:
         assert self.old.nodes()
@@ -77,33 +128,63 @@ class Subject:
 
     @contextmanager
     def probed(self) -> Iterator[None]:
-        """Requests the Service twice a second through its load balancer. Each request must get a response."""
-        address, results, stop = self.noted("address"), [], threading.Event()
-
-        def probe() -> None:
-            while not stop.wait(0.5):
-                results.append((time.strftime("%H:%M:%S"), responds(address)))
-
-        (thread := threading.Thread(target=probe, daemon=True)).start()
+        """Keeps checking the Service through its load balancer, the NetworkPolicy and a Keystone login. No probe may fail."""
+        address, token, stop = self.noted("address"), Tenant(self.tenant.name).api.auth_token, threading.Event()
+        probes = [
+            Probe("the Service responded", 0.5, lambda: responds(address), stop),
+            Probe("the NetworkPolicy held", 1, lambda: reached_ports(address) == ["open"], stop),
+            Probe("the Keystone token logged in", 2, lambda: self.logs_in(token), stop),
+        ]
         try:
             yield
+            assert all(probe.is_alive() for probe in probes)
         finally:
             stop.set()
-            thread.join()
-            failures = [moment for moment, has_responded in results if not has_responded]
-            log(f"the Service responded to {len(results) - len(failures)} of {len(results)} probes")
-        assert results and not failures, failures
+            for probe in probes:
+                probe.join()
+                log(f"{probe.name} in {probe.count - len(probe.failures)} of {probe.count} probes")
+        assert all(probe.count and not probe.failures for probe in probes), {probe.name: probe.failures for probe in probes}
+        self.check_masters()
+
+
+class Probe(threading.Thread):
+    """Repeats a check from its creation until `stop` is set."""
+
+    def __init__(self, name: str, pause_s: float, check: Callable[[], bool], stop: threading.Event) -> None:
+        super().__init__(name=name, daemon=True)
+        self.pause_s, self.check, self.stop, self.count = pause_s, check, stop, 0
+        self.failures: list[str] = []
+        self.start()
+
+    def run(self) -> None:
+        while not self.stop.wait(self.pause_s):
+            began = time.strftime("%H:%M:%S")
+            self.count += 1
+            if not self.check():
+                self.failures.append(began)
+                log(f"failed since {began}: {self.name}")
+
+
+def request(connection: http.client.HTTPConnection, path: str, headers: dict[str, str] | None = None) -> tuple[int, str] | None:
+    """Returns the status and the body, if there is a response."""
+    try:
+        connection.request("GET", path, headers=headers or {})
+        response = connection.getresponse()
+        return response.status, response.read().decode()
+    except (OSError, http.client.HTTPException) as error:
+        log(f"{connection.host}{path}: {error!r}")
+        return None
+    finally:
+        connection.close()
 
 
 def responds(address: str) -> bool:
-    connection = http.client.HTTPConnection(address, 80, timeout=30)
-    try:
-        connection.request("GET", "/")
-        return connection.getresponse().status == 200
-    except OSError, http.client.HTTPException:
-        return False
-    finally:
-        connection.close()
+    return request(http.client.HTTPConnection(address, 80, timeout=30), "/") == (200, "hello\n")
+
+
+def reached_ports(address: str) -> list[str]:
+    response = request(http.client.HTTPConnection(address, 80, timeout=30), "/cgi-bin/ports")
+    return response[1].split() if response else []
 
 
 def refusal(error: type[Exception], call: Callable[[], object]) -> str:
@@ -114,36 +195,78 @@ def refusal(error: type[Exception], call: Callable[[], object]) -> str:
     raise AssertionError("the request was accepted")
 
 
-def prepare(subject: Subject) -> None:
-    """The tenant has a Service with a load balancer, a token, and a volume with the mark of Cinder CSI."""
-    old, labels = subject.old, {"app": "web"}
-    if "[drivers.openstack]" not in (MEMBERS / "jeroboam.toml").read_text():
-        configure_members(True)
-    mappings = [word for driver in DRIVERS for word in ("--map-driver", f"{driver}=openstack")]
-    run(str(MEMBERS / "jeroboam"), "--os-cloud", "admin", "import", "magnum", "--from", magnum.URL, *mappings)
-    template = workloads.pod("web", None, "mkdir /www; echo hello >/www/index.html; exec httpd -f -p 8080 -h /www")
-    probe, last_requests = {"tcpSocket": {"port": 8080}, "timeoutSeconds": 10}, {"preStop": {"sleep": {"seconds": 15}}}
-    template["spec"]["containers"][0] |= {"readinessProbe": probe, "lifecycle": last_requests}
-    template["spec"]["terminationGracePeriodSeconds"] = 16
+def deploy(cluster: Cluster, name: str, script: str, probed_port: int, service: Json) -> None:
+    """Two replicas with a Service, which stays available during a drain."""
+    labels, pod = {"app": name}, workloads.pod(name, None, script)["spec"]
+    probe, last_requests = {"tcpSocket": {"port": probed_port}, "timeoutSeconds": 10}, {"preStop": {"sleep": {"seconds": 15}}}
+    pod["containers"][0] |= {"readinessProbe": probe, "lifecycle": last_requests}
+    pod["terminationGracePeriodSeconds"] = 16
+    template = {"metadata": {"labels": labels}, "spec": pod}
     specs: dict[tuple[str, str], Json] = {
-        ("apps/v1", "Deployment"): {
-            "replicas": 2,
-            "selector": {"matchLabels": labels},
-            "template": {"metadata": {"labels": labels}, "spec": template["spec"]},
-        },
-        ("v1", "Service"): {"type": "LoadBalancer", "selector": labels, "ports": [{"port": 80, "targetPort": 8080}]},
+        ("apps/v1", "Deployment"): {"replicas": 2, "selector": {"matchLabels": labels}, "template": template},
+        ("v1", "Service"): service | {"selector": labels},
         ("policy/v1", "PodDisruptionBudget"): {"minAvailable": 1, "selector": {"matchLabels": labels}},
     }
-    old.apply(*({"apiVersion": api, "kind": kind, "metadata": {"name": "web"}, "spec": spec} for (api, kind), spec in specs.items()))
-    workloads.wait_for_web(old)
+    cluster.apply(*({"apiVersion": api, "kind": kind, "metadata": {"name": name}, "spec": spec} for (api, kind), spec in specs.items()))
+    eventually(f"the replicas of {name}", lambda: cluster.get("deployment", name)["status"].get("readyReplicas") == 2)
+
+
+def close_port(cluster: Cluster, address: str) -> None:
+    """A NetworkPolicy leaves `web` only one of the two ports of `backend`."""
+    cluster.kubectl("delete", "networkpolicy", "backend", "--ignore-not-found")
+    eventually("both ports", lambda: reached_ports(address) == ["open", "closed"])
+    rule = {"from": [{"podSelector": {"matchLabels": {"app": "web"}}}], "ports": [{"port": OPEN_PORT}]}
+    spec = {"podSelector": {"matchLabels": {"app": "backend"}}, "ingress": [rule]}
+    cluster.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "backend"}, "spec": spec})
+    eventually("the policy", lambda: reached_ports(address) == ["open"])
+
+
+def visit_volume(subject: Subject, word: str) -> list[str]:
+    """A pod adds a word to the claim's volume, and returns all of them. The volume is then detached again."""
+    cluster = subject.old
+    workloads.start(cluster, workloads.pod("db", None, f"echo {word} >>/data/visits; sync; sleep 86400", volume_claim="data"))
+    words = cluster.kubectl("exec", "db", "--", "cat", "/data/visits").split()
+    cluster.kubectl("delete", "pod", "db")
+    eventually("the volume to be detached", lambda: not cluster.get("volumeattachments")["items"])
+    return words
+
+
+def grant_viewer(tenant: Tenant) -> None:
+    """The chart's webhook lets only roles of its own do anything."""
+    identity = Tenant("admin").api.identity
+    role = identity.find_role("k8s_viewer") or identity.create_role(name="k8s_viewer")
+    identity.assign_project_role_to_user(tenant.api.current_project_id, tenant.api.current_user_id, role)
+
+
+def prepare(subject: Subject) -> None:
+    """The tenant has a Service with a load balancer, a NetworkPolicy, a token, and a volume of Cinder CSI."""
+    old = subject.old
+    if "[drivers.openstack]" not in (MEMBERS / "jeroboam.toml").read_text():
+        (catalog := WORK / "catalog.yaml").write_text(json.dumps({"addons": {"autoscaler": {"repository": magnum.CHARTS}}}))
+        configure_members(True, catalog)
+    mappings = [word for driver in DRIVERS for word in ("--map-driver", f"{driver}=openstack")]
+    run(str(MEMBERS / "jeroboam"), "--os-cloud", "admin", "import", "magnum", "--from", magnum.URL, *mappings)
+    if old is magnum.chart:
+        grant_viewer(subject.tenant)
+    deploy(old, "backend", BACKEND, CLOSED_PORT, {"ports": [{"name": f"port-{port}", "port": port} for port in (OPEN_PORT, CLOSED_PORT)]})
+    deploy(old, "web", WEB, 8080, {"type": "LoadBalancer", "ports": [{"port": 80, "targetPort": 8080}]})
     ingress = eventually("the load balancer", lambda: old.get("service", "web")["status"]["loadBalancer"].get("ingress"))
     eventually("the Service", lambda: responds(ingress[0]["ip"]))
-    shown, volumes = old.show(), subject.tenant.api.block_storage
-    mark = {CSI_CLUSTER: shown["cluster_id"] if old is magnum.chart else shown["uuid"]}
-    volume = volumes.find_volume(CSI_VOLUME) or volumes.create_volume(name=CSI_VOLUME, size=1, metadata=mark)
+    close_port(old, ingress[0]["ip"])
+    if old is magnum.topology:
+        # The driver makes no class for Cinder's built-in volume type, which is the only one here.
+        metadata = {"name": "own", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
+        old.apply({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": metadata, "provisioner": CSI})
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}}
+    old.apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": claim})
+    assert visit_volume(subject, "before")[-1] == "before"
+    shown, (volume,) = old.show(), (found["spec"]["csi"]["volumeHandle"] for found in old.get("pv")["items"])
     token = old.kubectl("create", "token", "default", "--duration", "6h").strip()
-    notes = {"uuid": shown["uuid"], "name": shown["cluster_id"], "address": ingress[0]["ip"], "volume": volume.id, "token": token}
+    notes = {"uuid": shown["uuid"], "name": shown["cluster_id"], "address": ingress[0]["ip"], "volume": volume, "token": token}
+    api = json.loads(old.kubectl("config", "view", "--raw", "-o", "json"))["clusters"][0]["cluster"]
+    notes |= {"api": api["server"], "ca": base64.b64decode(api["certificate-authority-data"]).decode()}
     subject.notes.write_text(json.dumps(notes))
+    subject.check_masters()
     magnum.wait_until_adoptable(old)
 
 
@@ -151,6 +274,8 @@ def manage(subject: Subject) -> None:
     """The cluster keeps its identity, and nothing restarts."""
     old, new, tenant = subject.old, subject.new, subject.tenant
     shown, before, resources = old.show(), subject.identities(), tenant.resources()
+    ranges = subject.allowed_ranges()
+    assert ranges >= set(magnum.ALLOWED_RANGES) if old is magnum.chart else not ranges, ranges
     with subject.probed():
         assert len(subject.adopt("manage", "--plan")) > 1 and not new.exists()
         subject.adopt("hold")
@@ -163,6 +288,7 @@ def manage(subject: Subject) -> None:
     assert {field: adopted[field] for field in same} == {field: shown[field] for field in same}, adopted
     assert not (lost := before - subject.identities()), lost
     assert not (changed := resources ^ tenant.resources()), changed
+    assert subject.allowed_ranges() == ranges and subject.old_autoscalers() == 0
     subject.check_old_credentials()
     issued = tenant.magnum("GET", f"/clusters/{new.name}/kubeconfig")
     (path := old.directory / "issued-config").write_text(json.dumps(issued))
@@ -176,8 +302,12 @@ def second_writer(subject: Subject) -> None:
     """The members hold the cluster again when Cluster API resumes."""
     clusters = json.loads(management("get", "clusters.cluster.x-k8s.io", "-A", "-o", "json"))["items"]
     metadata = next(found["metadata"] for found in clusters if found["metadata"]["name"] == subject.noted("name"))
-    patch = '{"spec": {"paused": false}}'
+    patch, (master,) = '{"spec": {"paused": false}}', subject.masters()
+    began = time.monotonic()
     management("-n", metadata["namespace"], "patch", "clusters.cluster.x-k8s.io", metadata["name"], "--type", "merge", "-p", patch)
+    owner = r"--for=jsonpath={.metadata.annotations.cluster\.x-k8s\.io/owner-kind}=KubeadmControlPlane"
+    subject.old.kubectl("wait", f"node/{master}", owner, "--timeout=300s")
+    log(f"Cluster API marked the master {time.monotonic() - began:.1f} s after the request to resume")
     eventually("the hold", lambda: "adoption" in subject.new.show()["health_status_reason"])
     assert "Cluster API" in refusal(Conflict, lambda: subject.resize(subject.new, 2))
     assert subject.adopt("manage")
@@ -185,12 +315,18 @@ def second_writer(subject: Subject) -> None:
 
 
 def resize(subject: Subject) -> None:
-    """A worker of ours joins with the old labels, and one of Cluster API leaves."""
+    """The members' autoscaler adds a worker of ours, which gets the old labels. Then one of Cluster API leaves."""
     ((inherited, server),) = subject.workers().items()
     labels = subject.old.nodes()[inherited]["metadata"]["labels"]
+    job = workloads.pod("job", None)
+    apart = {"labelSelector": {"matchLabels": {"app": "web"}}, "topologyKey": "kubernetes.io/hostname"}
+    job["spec"]["affinity"] = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [apart]}}
     with subject.probed():
-        subject.resize(subject.new, 2)
+        subject.old.apply(job)
+        eventually("the autoscaler", lambda: subject.new.show()["node_count"] == 2)
         subject.new.wait("UPDATE_COMPLETE", kill_owner_after_s=6)
+        eventually("the job", lambda: is_ready(subject.old.get("pod", "job")))
+        subject.old.kubectl("delete", "pod", "job")
         (added,) = subject.workers().keys() - {inherited}
         eventually("the labels", lambda: labels.keys() <= subject.old.nodes()[added]["metadata"]["labels"].keys())
         subject.resize(subject.new, 1, nodes_to_remove=[server])
@@ -200,7 +336,7 @@ def resize(subject: Subject) -> None:
 
 def go_back(subject: Subject) -> None:
     """Cluster API replaces our worker, and Magnum then resizes the cluster without a rollout."""
-    old, masters = subject.old, subject.old.servers().items() - subject.workers().items()
+    old, masters = subject.old, subject.masters().items()
     with subject.probed():
         subject.adopt("go-back")
         assert not subject.new.exists() and not subject.adopt("go-back")
@@ -210,17 +346,20 @@ def go_back(subject: Subject) -> None:
         assert not [
             port.name for port in subject.tenant.api.network.ports() if port.name.startswith(subject.noted("name")) and not port.device_id
         ]
-        magnum.wait_until_adoptable(old)
-        subject.resize(old, 2)
-        grown = eventually("the new worker", lambda: len(found := old.servers()) == 3 and found, 900)
-        magnum.wait_until_adoptable(old, "chart" if old is magnum.chart else None)
-    assert returned.items() < old.servers().items() and old.servers() == grown
+        assert subject.old_autoscalers() == 1
+        magnum.add_worker(old)
+        grown = old.servers()
+    assert len(grown) == 3 and returned.items() < grown.items()
     subject.check_tenants_resources()
 
 
 def commit(subject: Subject) -> None:
     """The old controllers keep running, and delete nothing."""
     before, resources = subject.identities(), subject.tenant.resources()
+    if subject.old is magnum.chart:
+        clusters = json.loads(management("get", "openstackclusters", "-A", "-o", "json"))["items"]
+        (metadata,) = (found["metadata"] for found in clusters if found["metadata"]["name"] == subject.noted("name"))
+        assert "janitor.capi.stackhpc.com" in metadata["finalizers"], "the janitor does not watch the cluster"
     with subject.probed():
         subject.adopt("manage")
         subject.adopt("commit", "--yes", "--backup-dir", str(WORK))
@@ -234,9 +373,21 @@ def commit(subject: Subject) -> None:
     assert not [name for name in left if subject.noted("name") in name or subject.noted("uuid") in name], left
 
 
+def check_zones(subject: Subject) -> None:
+    """Servers and volumes are where the old driver would have put them."""
+    api, is_chart = subject.tenant.api, subject.old is magnum.chart
+    zones = {server.id: server.availability_zone for server in api.compute.servers()}
+    assert sorted(zones[server] for server in subject.masters().values()) == (["nova"] * 3 if is_chart else magnum.ZONES), zones
+    assert {zones[server] for server in subject.workers().values()} == {"nova"}, zones
+    of_nodes = (volume for volume in api.block_storage.volumes() if volume.id != subject.noted("volume"))
+    volumes = sorted((volume.size, volume.availability_zone) for volume in of_nodes)
+    assert volumes == ([(1, "storage")] * 3 if is_chart else [(1, "nova")] * 3 + [(10, "nova")] * len(zones)), volumes
+
+
 def upgrade(subject: Subject) -> None:
-    """The cluster grows to three masters, and an upgrade replaces all nodes of Cluster API."""
+    """The cluster grows to three masters, and an upgrade by one minor version replaces all nodes of Cluster API."""
     new, tenant, before = subject.new, subject.tenant, subject.old.servers()
+    ranges = subject.allowed_ranges()
     fields = tenant.magnum("GET", f"/clustertemplates/{new.show()['cluster_template_id']}")
     same = {name: fields[name] for name in ("coe", "flavor_id", "master_flavor_id", "external_network_id", "network_driver", "driver")}
     labels = {name: value for name, value in fields["labels"].items() if name != "kube_tag"}
@@ -252,6 +403,9 @@ def upgrade(subject: Subject) -> None:
         new.wait("UPDATE_COMPLETE", kill_owner_after_s=30)
     assert not set(before.values()) & set(subject.old.servers().values())
     assert {node["status"]["nodeInfo"]["kubeletVersion"] for node in subject.old.nodes().values()} == {"v1.34.3"}
+    assert subject.allowed_ranges() == ranges, subject.allowed_ranges()
+    check_zones(subject)
+    assert {"before", "after"} == set(visit_volume(subject, "after"))
     subject.check_old_credentials()
     subject.check_tenants_resources()
     new.wait_healthy()
@@ -275,7 +429,7 @@ def main(name: str = "", *steps: str) -> None:
     clusters = {"chart": magnum.chart, "topology": magnum.topology}
     if name not in clusters or not STEPS.keys() >= set(steps):
         sys.exit(f"usage: adoption.py chart|topology [{'] ['.join(STEPS)}]")
-    magnum.serve_images()
+    hand_built.start_registry()
     if name == "topology":
         magnum.keep_adapting_containerd()
     subject = Subject(clusters[name])

@@ -23,10 +23,10 @@ from urllib.parse import urlsplit
 
 from keystoneauth1.exceptions import BadRequest, NotFound
 
+import hand_built
 import magnum
 import members
-import registry
-from cloud import MEMBERS, OPERATION_TIMEOUT_S, OUTSIDE, WORK, Cluster, Json, Tenant, configure_members, eventually, log, machines, run
+from cloud import MEMBERS, OPERATION_TIMEOUT_S, OUTSIDE, WORK, Cluster, Json, Tenant, configure_members, eventually, log, machines
 
 HEALING_DELAY_S = 60
 GOALS = {"create": 0.7, "add a worker": 0.7, "heal": 0.7, "resume": 0.5, "delete": 0.7, "requests": 0.2, "memory MiB": 0.2}
@@ -209,7 +209,9 @@ class Magnum(Contender):
     agents = ("cluster-api-provider-openstack", "magnum", "python-httpx")
 
     def __init__(self) -> None:
-        super().__init__(magnum.chart)
+        """Its cluster gets our pod network, as Jeroboam's does."""
+        super().__init__(cluster := magnum.MagnumCluster(magnum.demo, "peer"))
+        cluster.set_chart_values(is_plain=True)
         self.fields = {"driver": "k8s_capi_helm_v1", "network_driver": "calico"}
 
     def prepare_healing(self) -> None:
@@ -236,9 +238,8 @@ class Jeroboam(Contender):
     def __init__(self) -> None:
         """Its cluster gets the chart and the image of the cloud controller that Magnum's has."""
         super().__init__(Cluster(Tenant("other"), "own"))
-        mirror, chart = f"{OUTSIDE}:{registry.PORT}", next(Path(os.environ["TEST_CLOUD_FILES"], "cluster-api").glob("*.tgz"))
-        version = run("helm", "show", "chart", str(chart)).partition("\nversion: ")[2].split()[0]
-        entry = {"repository": f"{os.environ['TEST_CLOUD_FILES_URL']}/cluster-api", "version": version}
+        mirror, chart = hand_built.REGISTRY, magnum.served_chart(magnum.CLOUD_CONTROLLER)
+        entry = {"repository": chart["repo"], "version": chart["version"]}
         values = {"image": {"repository": f"{mirror}/{magnum.CLOUD_CONTROLLER}"}}
         (catalog := WORK / "catalog.yaml").write_text(json.dumps({"addons": {"cloud-controller": entry | {"values": values}}}))
         configure_members(with_openstack=True, catalog=catalog)
@@ -295,7 +296,7 @@ def count_requests(seconds: int) -> Counter[str]:
 
 
 def rest(contenders: list[Contender], results: Results, seconds: int = 3600) -> None:
-    """An hour includes each product's slowest timer. A cluster that `magnum.py` has created is used, and stays."""
+    """An hour includes each product's slowest timer. A cluster that exists is used, and stays."""
     lacking = [contender for contender in contenders if not contender.cluster.exists()]
     for contender in lacking:
         contender.create()
@@ -315,7 +316,7 @@ def main(part: str = "", *numbers: str) -> None:
     if part not in parts or len(numbers) > 1 or not all(number.isdigit() and int(number) for number in numbers):
         sys.exit("usage: compare_magnum.py operations [ROUNDS] | rest [SECONDS]")
     WORK.mkdir(parents=True, exist_ok=True)
-    magnum.serve_images()
+    hand_built.start_registry()
     results: Results = defaultdict(lambda: defaultdict(list))
     parts[part]([Jeroboam(), Magnum()], results, *map(int, numbers))
     for name, values in results.items():

@@ -2,7 +2,7 @@
 
 usage: cargo xtask machines in python tests/machines/magnum.py [STEP…]
 
-`cargo xtask machines magnum` must have run. JEROBOAM_BINARY names the program; no member is needed.
+`cargo xtask machines magnum` must have run, on a cloud with zones. JEROBOAM_BINARY names the program; no member is needed.
 With TEST_CLOUD_RECORD=DIRECTORY, each inspection's evidence is saved there.
 """
 
@@ -19,22 +19,59 @@ from pathlib import Path
 from keystoneauth1.exceptions import BadRequest, NotFound
 from openstack.exceptions import SDKException
 
-import registry
+import hand_built
 from cloud import OUTSIDE, WORK, Cluster, Json, Tenant, eventually, log, machines, run, run_steps
 
-URL = "http://127.0.0.1:15522/v1"
+URL, OLDER_URL = "http://127.0.0.1:15522/v1", "http://127.0.0.1:15523/v1"
 MANAGEMENT = Path(os.environ["TEST_CLOUD_MANAGEMENT"]) / "pki" / "admin.kubeconfig"
 STATE = Path(os.environ["TEST_CLOUD_HOME"]) / "run" / "magnum"
 CLOUD_CONTROLLER = "openstack-cloud-controller-manager"
+CHARTS = f"{os.environ['TEST_CLOUD_FILES_URL']}/cluster-api"
+REGISTRIES = ("registry.k8s.io", "quay.io", "docker.io")
+# These add-ons of the chart have no program here.
+MISSING = "etcdDefrag kubernetesDashboard mellanoxNetworkOperator metricsServer nodeFeatureDiscovery nodeProblemDetector nvidiaGPUOperator"
+ZONES = ["nova", "zone-b", "zone-c"]
+ALLOWED_RANGES = [f"{OUTSIDE}/32", "192.0.2.0/24"]
+COMMON_LABELS = {"auto_scaling_enabled": "true", "min_node_count": "1", "max_node_count": "3", "etcd_volume_size": "1"}
 
 
 def management(*arguments: str) -> str:
     return run("kubectl", "--kubeconfig", str(MANAGEMENT), "--request-timeout", "30s", *arguments)
 
 
+def served_chart(name: str) -> Json:
+    """The repository and the version of a hand-built chart."""
+    (path,) = Path(os.environ["TEST_CLOUD_FILES"], "cluster-api").glob(f"{name}-*.tgz")
+    return {"repo": CHARTS, "version": path.stem.removeprefix(f"{name}-")}
+
+
 class MagnumCluster(Cluster):
+    def set_chart_values(self, is_plain: bool = False, **further: Json) -> None:
+        """Points magnum-capi-helm's chart at the add-ons that exist here. A plain cluster has our pod network and no CSI."""
+        off = {"enabled": False}
+        openstack: Json = {"csiCinder": off, "ccm": {"chart": served_chart(CLOUD_CONTROLLER)}}
+        addons: Json = dict.fromkeys(MISSING.split(), off) | {"openstack": openstack}
+        if not is_plain:
+            # A pod that starts before Felix has measured the MTU would get 1500, and lose large responses.
+            values = {"goldmane": off, "whisker": off, "installation": {"flexVolumePath": "None", "calicoNetwork": {"mtu": 1392}}}
+            addons["cni"] = {"calico": {"chart": served_chart("tigera-operator"), "release": {"values": values}}}
+            openstack["csiCinder"] = {"chart": served_chart("openstack-cinder-csi")}
+            # Magnum's own address of Keystone is on loopback.
+            keystone = {"openstackAuthUrl": self.tenant.api.session.auth.auth_url}
+            openstack["k8sKeystoneAuth"] = {"chart": served_chart("k8s-keystone-auth"), "values": keystone}
+        else:
+            spec = {"namespace": "kube-system", "manifests": {"all.yaml": (STATE / "pod-network.yaml").read_text()}}
+            addons |= {"cni": off, "custom": {"pod-network": {"kind": "Manifests", "spec": spec}}}
+        mirrors = dict.fromkeys(REGISTRIES, [{"url": f"http://{hand_built.REGISTRY}", "overridePath": False}])
+        (STATE / f"{self.name}-values.json").write_text(json.dumps({"addons": addons, "registryMirrors": mirrors} | further))
+
+    def scale(self, count: int) -> None:
+        """Sets the number of workers as the driver's autoscaler would. Its pod has no node to run on."""
+        (metadata,) = (found["metadata"] for found in self.objects("machinedeployments"))
+        management("-n", metadata["namespace"], "scale", "machinedeployment", metadata["name"], "--replicas", str(count))
+
     def objects(self, kind: str) -> list[Json]:
-        selector = f"cluster.x-k8s.io/cluster-name={self.show()['cluster_id']}"
+        selector = f"cluster.x-k8s.io/cluster-name={self.backend_name()}"
         return json.loads(management("get", kind, "--all-namespaces", "--selector", selector, "-o", "json"))["items"]
 
     def configure(self) -> None:
@@ -49,17 +86,21 @@ class MagnumCluster(Cluster):
         if self.exists():
             return
         # Magnum drops a creation that it accepts before its conductor has first connected.
-        eventually("Magnum's conductor", lambda: Tenant("admin", URL).magnum("GET", "/mservices")["mservices"])
-        fields = {"coe": "kubernetes", "image_id": "kubernetes", "flavor_id": "node", "master_flavor_id": "node", "driver": driver}
+        eventually("Magnum's conductor", lambda: Tenant("admin", self.tenant.endpoint).magnum("GET", "/mservices")["mservices"])
+        fields = {"coe": "kubernetes", "image_id": "kubernetes-previous", "flavor_id": "node", "master_flavor_id": "node", "driver": driver}
         fields |= {"external_network_id": "public", "network_driver": "calico", "dns_nameserver": OUTSIDE}
         template = self.tenant.magnum("POST", "/clustertemplates", fields | {"master_lb_enabled": True, "labels": labels})["uuid"]
+        if self.tenant.endpoint == OLDER_URL:
+            # It takes a new template's driver only from the image.
+            self.tenant.magnum("PATCH", f"/clustertemplates/{template}", [{"op": "add", "path": "/driver", "value": driver}])
         self.tenant.magnum("POST", "/clusters", {"name": self.name, "cluster_template_id": template, "node_count": 1})
         eventually("Magnum to name the cluster", self.backend_name)
 
     def backend_name(self) -> str | None:
         """Magnum responds with 404, and then with 400, until its conductor has stored the cluster and its groups."""
         with suppress(BadRequest, NotFound):
-            return self.show()["cluster_id"]
+            shown = self.show()
+            return shown.get("cluster_id") or shown.get("stack_id")
         return None
 
     def remove(self) -> None:
@@ -79,12 +120,15 @@ class MagnumCluster(Cluster):
 
 demo, other = Tenant("demo", URL), Tenant("other", URL)
 chart, topology = MagnumCluster(demo, "chart"), MagnumCluster(other, "topology")
+older_chart = MagnumCluster(Tenant("demo", OLDER_URL), "older-chart")
+older_topology = MagnumCluster(Tenant("other", OLDER_URL), "older-topology")
 
 
 def inspect(cluster: MagnumCluster, recording: str | None = None) -> list[str]:
     """Returns the codes of the obstacles."""
     command = [os.environ["JEROBOAM_BINARY"], "--os-cloud", "admin", "adopt", "inspect", cluster.name, "--json"]
-    command += ["--from", URL, "--kubeconfig", str(MANAGEMENT), "--evidence", str(evidence := WORK / f"evidence-{time.time_ns()}.json")]
+    evidence = WORK / f"evidence-{time.time_ns()}.json"
+    command += ["--from", str(cluster.tenant.endpoint), "--kubeconfig", str(MANAGEMENT), "--evidence", str(evidence)]
     result = subprocess.run(command, capture_output=True, text=True, timeout=300)
     assert result.returncode in (0, 6), result.stderr
     (report,) = json.loads(result.stdout)["clusters"]
@@ -102,22 +146,34 @@ def wait_until_adoptable(cluster: MagnumCluster, recording: str | None = None) -
 
 
 def create_chart() -> None:
-    """magnum-capi-helm creates a cluster."""
-    chart.begin("k8s_capi_helm_v1", {})
+    """magnum-capi-helm creates a cluster. It ignores the label for the zone."""
+    labels = {"keystone_auth_enabled": "true", "api_master_lb_allowed_cidrs": ",".join(ALLOWED_RANGES), "availability_zone": "zone-b"}
+    # The driver passes the ranges under a name that this chart does not read.
+    chart.set_chart_values(apiServer={"allowedCIDRs": ALLOWED_RANGES})
+    chart.begin("k8s_capi_helm_v1", COMMON_LABELS | labels)
     chart.wait("CREATE_COMPLETE")
     chart.configure()
     assert len(eventually("the nodes", chart.nodes)) == 2
 
 
+def add_worker(cluster: MagnumCluster) -> None:
+    """A cluster is refused while Cluster API adds its second worker. Magnum's own resize then replaces no node."""
+    wait_until_adoptable(cluster)
+    cluster.scale(2)
+    eventually("the new Machine", lambda: len(cluster.objects("machines")) == 3)
+    assert {"busy", "machine"} <= set(inspect(cluster, "chart-resizing" if cluster is chart else None))
+    servers = eventually("the new Node", lambda: len(found := cluster.servers()) == 3 and found, 900)
+    # magnum-cluster-api's update fails if the objects change meanwhile.
+    wait_until_adoptable(cluster)
+    cluster.tenant.magnum("POST", f"/clusters/{cluster.name}/actions/resize", {"node_count": 2})
+    eventually("the resize to begin", lambda: cluster.show()["status"] == "UPDATE_IN_PROGRESS")
+    cluster.wait("UPDATE_COMPLETE")
+    wait_until_adoptable(cluster, "chart" if cluster is chart else None)
+    assert cluster.servers() == servers
+
+
 def resize_chart() -> None:
-    """A cluster is refused while Cluster API adds a worker, and accepted afterwards."""
-    wait_until_adoptable(chart)
-    demo.magnum("POST", "/clusters/chart/actions/resize", {"node_count": 2})
-    eventually("the new Machine", lambda: len(chart.objects("machines")) == 3)
-    assert {"busy", "machine"} <= set(inspect(chart, "chart-resizing"))
-    # Magnum may report this before the worker exists.
-    chart.wait("UPDATE_COMPLETE")
-    wait_until_adoptable(chart, "chart")
+    add_worker(chart)
 
 
 def stopped_server() -> None:
@@ -136,24 +192,25 @@ def delete_chart() -> None:
 
 
 def adapt_containerd(server: str) -> None:
-    """Adds the mirror for the cloud controller. magnum-cluster-api also overwrites the image's pause image and limits."""
-    config, mirror = "/etc/containerd/config.toml", "/etc/containerd/certs.d/registry.k8s.io"
+    """Adds the mirrors for the add-ons. magnum-cluster-api also overwrites the image's pause image and limits."""
+    config = "/etc/containerd/config.toml"
     original = Path(os.environ["TEST_CLOUD_HOME"], "images/kubernetes", config[1:]).read_text()
-    hosts = f'[host."http://{OUTSIDE}:{registry.PORT}"]'
-    machines("exec", server, "sh", "-c", f"mkdir -p {mirror}; echo '{hosts}' >{mirror}/hosts.toml")
+    hosts = f'[host."http://{hand_built.REGISTRY}"]'
+    mirrors = [f"/etc/containerd/certs.d/{name}" for name in REGISTRIES]
+    machines("exec", server, "sh", "-c", f"for mirror; do mkdir -p $mirror; echo '{hosts}' >$mirror/hosts.toml; done", "sh", *mirrors)
     if machines("exec", server, "cat", config) != original.strip():
         machines("exec", server, "sh", "-c", f"cat >{config}; systemctl restart containerd", stdin=original)
 
 
 def keep_adapting_containerd() -> None:
-    """Until the process ends, for each new server of the cluster `topology`."""
+    """Until the process ends, for each new server of magnum-cluster-api's tenant."""
 
     def adapt() -> None:
         compute, adapted = Tenant(other.name).api.compute, set()
         while True:
             # A server may be booting or going away.
             with suppress(AssertionError, SDKException):
-                for server in compute.servers(status="ACTIVE"):
+                for server in compute.servers(details=False, status="ACTIVE"):
                     if server.id not in adapted:
                         booted = machines("exec", server.id, "find", "/var/lib/cloud", "-name", "boot-finished")
                         adapt_containerd(server.id)
@@ -163,23 +220,36 @@ def keep_adapting_containerd() -> None:
     threading.Thread(target=adapt, daemon=True).start()
 
 
-def create_topology() -> None:
-    """magnum-cluster-api creates a cluster. It demands Calico, which has no image here, so our pod network runs beside that."""
+def allow_empty_disk_setup() -> None:
+    """With an etcd volume, magnum-cluster-api 0.38 gives workers an empty `diskSetup`, for which Cluster API 1.13 refuses them."""
+    name = "kubeadmconfigs.bootstrap.cluster.x-k8s.io"
+    versions = [version["name"] for version in json.loads(management("get", "crd", name, "-o", "json"))["spec"]["versions"]]
+    path = f"/spec/versions/{versions.index('v1beta2')}/schema/openAPIV3Schema/properties/spec/properties/diskSetup/minProperties"
+    management("patch", "crd", name, "--type", "json", "-p", json.dumps([{"op": "add", "path": path, "value": 0}]))
 
+
+def create_with_topology(cluster: MagnumCluster, labels: dict[str, str]) -> None:
     def has_nodes() -> bool:
-        topology.configure()
+        cluster.configure()
         # A request to a load balancer without members would take a minute.
-        assert topology.objects("kubeadmcontrolplanes")[0]["status"].get("initialization", {}).get("controlPlaneInitialized")
-        topology.kubectl("apply", "-f", str(STATE / "pod-network.yaml"))
-        return len(topology.nodes()) == 2
+        assert cluster.objects("kubeadmcontrolplanes")[0]["status"].get("initialization", {}).get("controlPlaneInitialized")
+        return len(cluster.nodes()) == 2
 
-    labels = {"kube_tag": "v1.34.0", "keystone_auth_enabled": "false", "cinder_csi_enabled": "false", "manila_csi_enabled": "false"}
-    # The driver's default, amphorav2, is a provider that the test cloud lacks.
-    labels["octavia_provider"] = "amphora"
     keep_adapting_containerd()
-    topology.begin("k8s_cluster_api_ubuntu", labels)
+    # The driver's default, amphorav2, is a provider that the test cloud lacks.
+    cluster.begin("k8s_cluster_api_ubuntu", labels | {"kube_tag": "v1.33.4", "octavia_provider": "amphora"})
     eventually("the nodes", has_nodes, 1200)
-    topology.wait("CREATE_COMPLETE")
+    cluster.wait("CREATE_COMPLETE")
+
+
+def create_topology() -> None:
+    """magnum-cluster-api creates a cluster. It ignores the label for the allowed ranges, which would lock the nodes out."""
+    labels = {"control_plane_availability_zones": ",".join(ZONES), "availability_zone": "nova", "boot_volume_size": "10"}
+    labels["master_lb_allowed_cidrs"] = "192.0.2.0/24"
+    # One build of Calico serves both drivers, and only the manifest of its own version grants it all that it reads.
+    labels["calico_tag"] = served_chart("tigera-operator")["version"]
+    allow_empty_disk_setup()
+    create_with_topology(topology, COMMON_LABELS | labels)
 
 
 def inspect_topology() -> None:
@@ -191,14 +261,34 @@ def delete_topology() -> None:
     assert not other.resources(), other.resources()
 
 
-ALL = [create_chart, resize_chart, stopped_server, delete_chart, create_topology, inspect_topology, delete_topology]
+def create_older_chart() -> None:
+    older_chart.set_chart_values(is_plain=True)
+    older_chart.begin("k8s_capi_helm_v1", {})
+    older_chart.wait("CREATE_COMPLETE")
+    older_chart.configure()
+    wait_until_adoptable(older_chart, older_chart.name)
 
 
-def serve_images() -> None:
-    registry.listen(OUTSIDE, registry.PORT, lambda name, _: registry.manifest(STATE / name) if name == CLOUD_CONTROLLER else None)
+def delete_older_chart() -> None:
+    older_chart.remove()
+    assert not demo.resources(), demo.resources()
+
+
+def create_older_topology() -> None:
+    create_with_topology(older_topology, {})
+    wait_until_adoptable(older_topology, older_topology.name)
+
+
+def delete_older_topology() -> None:
+    older_topology.remove()
+    assert not other.resources(), other.resources()
+
+
+CURRENT = [create_chart, resize_chart, stopped_server, delete_chart, create_topology, inspect_topology, delete_topology]
+OLDER = [create_older_chart, delete_older_chart, create_older_topology, delete_older_topology]
 
 
 if __name__ == "__main__":
     WORK.mkdir(parents=True, exist_ok=True)
-    serve_images()
-    run_steps(ALL, sys.argv[1:])
+    hand_built.start_registry()
+    run_steps(CURRENT + OLDER if (STATE / "older.conf").exists() else CURRENT, sys.argv[1:])

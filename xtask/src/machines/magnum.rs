@@ -1,10 +1,9 @@
 //! Magnum with both Cluster API drivers, on the [management cluster](super::cluster_api). It is in no
 //! catalog.
 
-use anyhow::{Context, Result};
-use serde_json::{Value, json};
+use anyhow::Result;
 
-use super::{OUTSIDE, cluster_api, run_directory};
+use super::{cluster_api, hand_built, run_directory};
 use crate::{
     command::{Variables, search_path, which},
     files::{self, cache},
@@ -12,10 +11,12 @@ use crate::{
     services::openstack::{self, OpenStack, Process},
 };
 
-/// The drivers, and those of their requirements that Magnum's environment lacks.
+const DRIVERS: &[&str] = &["magnum-capi-helm==1.4.0", "magnum-cluster-api==0.38.2"];
+/// The drivers' requirements that Magnum's environment lacks.
 #[rustfmt::skip]
-const PYTHON: &[&str] = &[
-    "magnum-capi-helm==1.4.0", "magnum-cluster-api==0.38.2",
+pub(super) const REQUIRED: &[&str] = &[
+    // magnum-cluster-api imports `pkg_resources`, which later releases lack.
+    "setuptools==80.10.2",
     "aiohappyeyeballs==2.7.1", "aiohttp==3.14.5", "aiohttp-retry==2.9.1", "aiosignal==1.4.0", "annotated-types==0.9.0",
     "diskcache==5.6.4", "durationpy==0.12", "frozenlist==1.8.0", "kubernetes==37.0.3", "multidict==7.3.0", "oauthlib==4.0.1",
     "propcache==0.5.4", "pydantic==2.14.4", "pydantic_core==2.50.5", "pykube-ng==23.6.0", "requests-oauthlib==2.0.0", "semver==3.2.2",
@@ -37,7 +38,7 @@ fn python_packages() -> String {
     cache("machines/programs/magnum")
 }
 
-fn state() -> String {
+pub(super) fn state() -> String {
     format!("{}/magnum", run_directory())
 }
 
@@ -52,34 +53,59 @@ pub(super) fn variables() -> Variables {
 }
 
 pub(super) fn install() -> Result<()> {
-    python::beside(&openstack::install_magnum()?, &python_packages(), PYTHON)
+    if !files::exists(&format!("{}/charts", hand_built::directory())) {
+        skip!("TEST_CLOUD_PROGRAMS named no directory with the add-ons' charts when the cloud started");
+    }
+    python::beside(&openstack::install_magnum()?, &python_packages(), &[DRIVERS, REQUIRED].concat())?;
+    use_vxlan(&python_packages())
+}
+
+/// magnum-cluster-api's Calico uses BIRD and IP in IP, which the host's kernel may lack.
+pub(super) fn use_vxlan(packages: &str) -> Result<()> {
+    files::list(&format!("{packages}/magnum_cluster_api/manifests/calico"))
+        .iter()
+        .try_for_each(|path| files::write(path, with_vxlan(&files::read(path)?)))
+}
+
+fn with_vxlan(manifest: &str) -> String {
+    let mut previous = "";
+    let mut changed = String::new();
+    for line in manifest.lines().filter(|line| !line.trim().starts_with("- -bird-")) {
+        changed += &match previous.trim() {
+            "- name: CALICO_IPV4POOL_IPIP" => line.replace("Always", "Never"),
+            "- name: CALICO_IPV4POOL_VXLAN" => line.replace("Never", "Always"),
+            // A pod that starts before Felix has measured the MTU would get 1500, and lose large responses.
+            _ => line
+                .replace(r#"calico_backend: "bird""#, r#"calico_backend: "vxlan""#)
+                .replace(r#"veth_mtu: "0""#, r#"veth_mtu: "1392""#),
+        };
+        changed.push('\n');
+        previous = line;
+    }
+    changed
 }
 
 pub(super) fn start(cloud: &OpenStack) -> Result<()> {
     let state = state();
     let served = format!("{}/files/cluster-api", run_directory());
-    for name in ["openstack-cluster", "openstack-cloud-controller-manager"] {
-        files::link(&cluster_api::provided(name)?, &format!("{state}/{name}"))?;
+    files::link(&cluster_api::provided("openstack-cluster")?, &format!("{state}/openstack-cluster"))?;
+    for chart in files::list(&format!("{}/charts", hand_built::directory())) {
+        files::copy(&chart, &format!("{served}/"))?;
     }
-    let chart = cluster_api::provided("openstack-cloud-controller-manager.tgz")?;
-    files::copy(&chart, &format!("{served}/"))?;
-    let description = cmd!("helm show chart {chart}").read()?;
-    let version = description
-        .lines()
-        .find_map(|line| line.strip_prefix("version: "))
-        .context("the cloud controller's chart has no version")?;
     cmd!("helm repo index {served}").quietly()?;
     let script = cmd!("base64 -w0")
         .input(files::read("drivers/boot/src/kubeadm-network.sh")? + "sync_pod_routes\n")
         .read()?;
     let pod_network = files::template("cluster-api/pod-network.yaml", &[("script", &script)])?;
     files::write(&format!("{state}/pod-network.yaml"), &pod_network)?;
-    files::write(&format!("{state}/values.json"), chart_values(&pod_network, version).to_string())?;
-    // The driver has no setting for further values.
+    // magnum-capi-helm has no setting for further values. A release is named after its cluster, with a suffix.
     let helm = which("helm").unwrap_or_default();
     let wrapper = format!(
-        "#!/bin/sh\n[ \"$1\" = upgrade ] && set -- \"$@\" --values '{state}/values.json'\nexec '{helm}' \
-         \"$@\"\n"
+        r#"#!/bin/sh
+values='{state}'/"${{2%-*}}-values.json"
+[ "$1" = upgrade ] && [ -e "$values" ] && set -- "$@" --values "$values"
+exec '{helm}' "$@"
+"#
     );
     files::write_program(&format!("{state}/helm"), &wrapper)?;
     // For `jeroboam adopt`.
@@ -90,27 +116,4 @@ pub(super) fn start(cloud: &OpenStack) -> Result<()> {
     cloud.up(&["magnum", "magnum-conductor"])?.cancel();
     say!("Magnum is at http://127.0.0.1:{}/v1", cloud.port("magnum").unwrap_or_default());
     Ok(())
-}
-
-/// Of the chart's add-ons, only the cloud controller has an image here. Our pod network takes Calico's place.
-fn chart_values(pod_network: &str, controller_version: &str) -> Value {
-    let off = json!({"enabled": false});
-    let repository = format!("http://{OUTSIDE}:8080/cluster-api");
-    let mut addons = json!({
-        "openstack": {
-            "csiCinder": off,
-            "ccm": {"chart": {"repo": repository, "version": controller_version}},
-        },
-        "custom": {
-            "pod-network": {
-                "kind": "Manifests",
-                "spec": {"namespace": "kube-system", "manifests": {"all.yaml": pod_network}},
-            },
-        },
-    });
-    let missing = "cni etcdDefrag kubernetesDashboard mellanoxNetworkOperator metricsServer \
-                   nodeFeatureDiscovery nodeProblemDetector nvidiaGPUOperator";
-    missing.split(' ').for_each(|name| addons[name] = off.clone());
-    let mirror = json!([{"url": format!("http://{OUTSIDE}:5000"), "overridePath": false}]);
-    json!({"addons": addons, "registryMirrors": {"registry.k8s.io": mirror}})
 }

@@ -14,6 +14,7 @@ mod libvirt;
 mod magnum;
 pub(crate) mod namespace;
 mod older;
+mod older_magnum;
 mod options;
 mod ovn;
 mod preload;
@@ -177,7 +178,9 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
             if !namespace::is_inside() =>
         {
             if arguments == ["magnum"] {
-                cluster_api::install().and_then(|()| magnum::install())?;
+                cluster_api::install()?;
+                magnum::install()?;
+                older_magnum::install()?;
             }
             if arguments == ["start"] && !namespace::exists() {
                 down()?;
@@ -201,7 +204,11 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
             cloud().up(services()).map(|cleanup| cleanup.cancel())
         }
         ["pass-days", days] => strict::pass_days(&cloud(), days),
-        ["magnum"] => cluster_api::start().and_then(|()| magnum::start(&cloud())),
+        ["magnum"] => {
+            cluster_api::start()?;
+            magnum::start(&cloud())?;
+            older_magnum::start(&cloud())
+        }
         ["members"] => start_members(None),
         ["members", binary] => start_members(Some(&files::argument(binary))),
         _ => Err(Usage.into()),
