@@ -67,13 +67,17 @@ def of_chart(api: Api, helm: Path, chart: Path, name: str) -> list[Json]:
     return items + api.select("v1", "Secret", "magnum-demo", f"{CLUSTER_LABEL}={name}")
 
 
-def forget_topologies(api: Api) -> None:
-    """Their controllers would keep retrying."""
-    for api_version, kind in ((CORE, "Cluster"), (ADDONS, "ClusterResourceSet")):
-        for item in api.select(api_version, kind, "magnum-system", ""):
-            api.send("DELETE", api.path(item))
+def forget(api: Api, namespace: str) -> None:
+    """Deletes a case's objects. Their controllers would keep retrying, and each list would read them."""
+    api.send("DELETE", collection("v1", "Secret", namespace))
+    if namespace != "magnum-system":
+        return
+    selections = [(CORE, "Cluster", ""), (ADDONS, "ClusterResourceSet", ""), (ADDONS, "ClusterResourceSetBinding", "")]
+    for api_version, kind, selector in selections + [(*kind, CLUSTER_LABEL) for kind in TOPOLOGY]:
+        for item in api.select(api_version, kind, namespace, selector):
             with contextlib.suppress(Missing):
-                api.send("PATCH", api.path(item), {"metadata": {"finalizers": None}})
+                if api.send("DELETE", api.path(item))["metadata"].get("finalizers"):
+                    api.send("PATCH", api.path(item), {"metadata": {"finalizers": None}})
 
 
 def restore_disk_setup(api: Api, path: str) -> None:

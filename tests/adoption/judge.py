@@ -56,9 +56,13 @@ def is_master(node: Json) -> bool:
     return "node-role.kubernetes.io/control-plane" in node["metadata"]["labels"]
 
 
+def listener_ranges(balancer: Json) -> set[str]:
+    return set(balancer["listeners"][0]["allowed_cidrs"] or [])
+
+
 def balancer_faults(case: Json, record: Json) -> Iterator[str]:
     for old, new in zip(case["cloud"].get("loadbalancers", []), record["cloud"]["loadbalancers"], strict=True):
-        before, after = (set(balancer["listeners"][0]["allowed_cidrs"] or []) for balancer in (old, new))
+        before, after = listener_ranges(old), listener_ranges(new)
         # The second is the members' own range.
         if after not in (before, before and before | {"127.0.0.0/8"}):
             yield f"the allowed ranges differ | {sorted(before)} -> {sorted(after)}"
@@ -86,7 +90,11 @@ def scaling_faults(case: Json, record: Json) -> Iterator[str]:
 def faults(case: Json, record: Json, kubeadm: Kubeadm) -> Iterator[str]:
     """Each has its kind, a bar, and the details."""
     for step in QUIET_STEPS:
-        if changes := record["changes"].get(step):
+        changes = record["changes"].get(step, [])
+        # From the commit on, a restricted API also admits the members. `balancer_faults` checks the result.
+        if step == "commit" and any(listener_ranges(balancer) for balancer in case["cloud"].get("loadbalancers", [])):
+            changes = [change for change in changes if not change.startswith("PUT /load-balancer/v2/lbaas/listeners/")]
+        if changes:
             yield f"{step} has changed the cloud | {changes}"
     if failure := record.get("failure"):
         refusals = [line for line in record["import"].splitlines() if ": refused: " in line]

@@ -166,7 +166,7 @@ def running(directory: Path, programs: Path, provided: Path) -> Iterator[None]:
 
         def start(program: Path, arguments: str) -> None:
             log = stack.enter_context((directory / f"{program.name}.log").open("w"))
-            environment = {"KUBECONFIG": str(api.kubeconfig), "GOGC": "400"}
+            environment = {"KUBECONFIG": str(api.kubeconfig), "GOGC": "200"}
             process = subprocess.Popen([program, *arguments.split()], cwd=directory, env=environment, stdout=log, stderr=log)
             processes.append(stack.enter_context(process))
             stack.callback(process.kill)
@@ -176,10 +176,12 @@ def running(directory: Path, programs: Path, provided: Path) -> Iterator[None]:
             f"""--name store --data-dir store --unsafe-no-fsync --initial-cluster store={peers} --listen-client-urls {store}
             --advertise-client-urls {store} --listen-peer-urls {peers} --initial-advertise-peer-urls {peers}""",
         )
+        # A watch cache would keep each revision of the ClusterClasses, and convert it to both versions.
         start(
             programs / "kube-apiserver",
             f"""--etcd-servers={store} --bind-address=127.0.0.1 --secure-port={port} --advertise-address=192.0.2.1
             --endpoint-reconciler-type=none --service-cluster-ip-range=10.96.0.0/24 --enable-priority-and-fairness=false
+            --watch-cache=false
             --tls-cert-file=tls.crt --tls-private-key-file=tls.key --client-ca-file=ca.crt --service-account-issuer=https://issuer.invalid
             --service-account-key-file=accounts.key --service-account-signing-key-file=accounts.key""",
         )

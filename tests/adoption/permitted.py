@@ -35,6 +35,22 @@ PERMISSIONS = (
         "Masters avoid each other's hosts, which never keeps one from being scheduled.",
     ),
     Permission(r"kube-apiserver --profiling", lambda old, new: old is None and new == "false", "Only a debugging route goes."),
+    Permission(
+        r"kube-apiserver mounts (/etc/jeroboam/audit-policy\.yaml|/etc/kubernetes/audit-policy|/var/log/kubernetes/audit)",
+        lambda old, new: None in (old, new),
+        "The audit policy's content and the log's place on the node are compared.",
+    ),
+    Permission(
+        r"kube-apiserver (mounts /etc/jeroboam/cloud\.crt|variable SSL_CERT_FILE)",
+        is_added,
+        "An OIDC issuer may also have a certificate of the cloud's own CAs.",
+    ),
+    Permission(
+        r"master's second volume: .*",
+        is_dropped,
+        "A master has one data volume, for etcd, and keeps its few images on its root disk. Without an old volume for etcd, "
+        "the new one must match that for containers.",
+    ),
     Permission(r"certificate name (127\.0\.0\.1|localhost|192\.0\.2\.10)", is_added, "The API's own addresses."),
     Permission(
         r"kube-controller-manager --cluster-signing-cert-file",

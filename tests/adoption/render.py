@@ -51,8 +51,7 @@ class Renderer:
             else:
                 return {"seed": seed, "release": str(self.release), "refused_draws": refusals, **case}
             finally:
-                if self.release.driver == catalog.CLUSTER_API:
-                    expansion.forget_topologies(self.api)
+                expansion.forget(self.api, "magnum-demo" if self.release.chart else "magnum-system")
         raise RuntimeError(f"all draws of seed {seed} were refused: {refusals}")
 
     def expand(self, drawn: Draw, rows: Json) -> list[Json]:

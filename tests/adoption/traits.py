@@ -18,6 +18,7 @@ type Traits = dict[str, Any]
 # A repetition of these flags adds to the earlier values. Any other replaces them.
 LISTS = ("authorization-mode", "enable-admission-plugins", "tls-cipher-suites")
 PROXY_FILE = "/etc/systemd/system/containerd.service.d/proxy.conf"
+ZONE_LABEL = "topology.kubernetes.io/zone"
 DEFAULT_REGISTRY = "registry.k8s.io"
 
 
@@ -48,27 +49,49 @@ def effective(flags: list[tuple[str, str]]) -> dict[str, str]:
     return values
 
 
+def digest(text: str) -> str:
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
 def of_files(files: dict[str, Json]) -> Traits:
-    return {f"file {path}": f"{file['mode']:o} {hashlib.sha256(file['content'].encode()).hexdigest():.8}" for path, file in files.items()}
+    return {f"file {path}": f"{file['mode']:o} {digest(file['content'])}" for path, file in files.items()}
 
 
 def of_volume(purpose: str, size: int, kind: str, zone: str) -> Traits:
     return prefixed(f"{purpose} volume: ", {"size": size, "type": kind, "zone": zone})
 
 
-def of_control_plane(configuration: Json, pods: dict[str, Json], proxy: Json) -> Traits:
+def on_host(path: str, mounts: dict[str, str]) -> str:
+    for inside, outside in mounts.items():
+        if path == inside or path.startswith(f"{inside}/"):
+            return outside + path.removeprefix(inside)
+    return f"{path}, which is not mounted"
+
+
+def of_pod(pod: Json, files: dict[str, Json]) -> Traits:
+    (container,) = pod["spec"]["containers"]
+    flags = effective([(flag, value) for flag, _, value in (argument[2:].partition("=") for argument in container["command"][1:])])
+    sources = {volume["name"]: volume["hostPath"]["path"] for volume in pod["spec"]["volumes"]}
+    mounts = {mount["mountPath"]: sources[mount["name"]] for mount in container["volumeMounts"]}
+    # Only the log's place on the node and the policy's content matter.
+    if log := flags.get("audit-log-path"):
+        flags["audit-log-path"] = on_host(log, mounts)
+    if policy := flags.get("audit-policy-file"):
+        flags["audit-policy-file"] = digest(files[on_host(policy, mounts)]["content"].strip())
+    traits = prefixed("--", flags) | {"image": container["image"]}
+    traits |= {f"variable {variable['name']}": variable.get("value") for variable in container.get("env", [])}
+    for mount in container["volumeMounts"]:
+        traits[f"mounts {mount['mountPath']}"] = [sources[mount["name"]], "ro" if mount.get("readOnly") else "rw"]
+    return traits
+
+
+def of_control_plane(configuration: Json, pods: dict[str, Json], proxy: Json, files: dict[str, Json]) -> Traits:
     traits: Traits = {name: configuration.get(name) for name in ("clusterName", "controlPlaneEndpoint")}
     traits |= prefixed("networking.", {"dnsDomain": "cluster.local"} | configuration["networking"])
     traits |= {f"certificate name {name}": True for name in configuration["apiServer"].get("certSANs", [])}
-    traits |= prefixed("kube-proxy: ", proxy)
     for name, pod in pods.items():
-        (container,) = pod["spec"]["containers"]
-        flags = [(flag, value) for flag, _, value in (argument[2:].partition("=") for argument in container["command"][1:])]
-        traits |= prefixed(f"{name} --", effective(flags)) | {f"{name} image": container["image"]}
-        sources = {volume["name"]: volume["hostPath"]["path"] for volume in pod["spec"]["volumes"]}
-        for mount in container["volumeMounts"]:
-            traits[f"{name} mounts {mount['mountPath']}"] = [sources[mount["name"]], "ro" if mount.get("readOnly") else "rw"]
-    return traits
+        traits |= prefixed(f"{name} ", of_pod(pod, files))
+    return traits | prefixed("kube-proxy: ", proxy)
 
 
 def of_proxies(http: str, https: str, exempt: str) -> Traits:
@@ -92,6 +115,9 @@ def old_node(case: Json, group: str, zone: str | None) -> Traits:
         "API": case["control_plane"]["configuration"]["controlPlaneEndpoint"],
     }
     for purpose, disk in blueprint["disks"].items():
+        # See the permission for a master's volume.
+        if blueprint["is_master"] and purpose == "docker":
+            purpose = "master's second" if "etcd" in blueprint["disks"] else "etcd"
         named = zone if disk["zone"] == OF_SERVER else disk["zone"]
         kind = "(local disk)" if disk["is_local"] else disk["type"]
         traits |= of_volume(purpose, disk["size"], kind, named or case["draw"]["volume_zones"][0])
@@ -106,7 +132,7 @@ def old_node(case: Json, group: str, zone: str | None) -> Traits:
     if blueprint["is_master"]:
         maps = {item["metadata"]["name"]: item["data"] for item in case["workload"] if item["kind"] == "ConfigMap"}
         proxy = documents(maps["kube-proxy"]["config.conf"])[0] if "kube-proxy" in maps else {}
-        traits |= of_control_plane(case["control_plane"]["configuration"], case["control_plane"]["pods"], proxy)
+        traits |= of_control_plane(case["control_plane"]["configuration"], case["control_plane"]["pods"], proxy, files)
         traits["label node-role.kubernetes.io/control-plane"] = ""
     return traits
 
@@ -153,13 +179,16 @@ def new_node(case: Json, record: Json, node: Json, kubeadm: Kubeadm) -> Traits:
     for item in record["registered"]:
         if item["metadata"]["name"] == node["name"]:
             labels |= item["metadata"]["labels"]
+    # The cloud controller gives every Node this label.
+    if labels.get(ZONE_LABEL) == node["server"]["OS-EXT-AZ:availability_zone"]:
+        del labels[ZONE_LABEL]
     traits = new_server(case, record, node) | prefixed("kubelet --", kubelet) | prefixed("label ", labels) | of_files(script.files)
     traits |= of_proxies(settings["PROXY"], settings["PROXY_TLS"], settings["PROXY_NOT"])
     traits |= {"API": f"{settings['BALANCER']}:{settings['API_PORT']}", "registry of pause": settings["REGISTRY"] or DEFAULT_REGISTRY}
     # With any of these, the script would change the node further.
     traits |= {f"setting {name}": settings[name] or None for name in ("MIRRORS", "INSECURE_REGISTRY", "KEYSTONE_AUTH", "IPV6_PODS")}
     traits["setting POD_NETWORK"] = "built-in" if settings["POD_NETWORK"] == "built-in" else None
-    traits |= {f"script's {name}": True for name in ("keepalived.template", "audit-policy.yaml") if name in script.held}
+    traits["keepalived"] = "keepalived.template" in script.held or None
     if "encryption.yaml" in script.held:
         # The first provider writes.
         providers = script.document("encryption.yaml", "EncryptionConfiguration")["resources"][0]["providers"]
@@ -167,5 +196,6 @@ def new_node(case: Json, record: Json, node: Json, kubeadm: Kubeadm) -> Traits:
     if node["group"] == "default-master":
         pods = kubeadm.static_pods(script.document("shared.yaml", "ClusterConfiguration"), script.files)
         own = script.document("init.yaml", "ClusterConfiguration")
-        traits |= of_control_plane(own, pods, script.document("init.yaml", "KubeProxyConfiguration"))
+        files = script.files | {f"/etc/jeroboam/{name}": {"content": text} for name, text in script.held.items()}
+        traits |= of_control_plane(own, pods, script.document("init.yaml", "KubeProxyConfiguration"), files)
     return traits
