@@ -10,6 +10,7 @@ const EVERYWHERE: &[&str] = &[
     "`make kubelet` runs it",
     "`make measure` runs it",
     "`make openstack` has",
+    "JEROBOAM_TEST_CASES is not set",
     "JEROBOAM_TEST_MARATHON is not set",
     "JEROBOAM_TEST_NODES is not set",
     "installing actionlint",

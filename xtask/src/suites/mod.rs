@@ -1,5 +1,6 @@
 //! The suites of tests and measurements.
 
+pub(crate) mod adoption;
 pub(crate) mod boot;
 pub(crate) mod chaos;
 pub(crate) mod conformance;
