@@ -84,7 +84,8 @@ fn ruff() -> Result<()> {
     cmd!("{venv}/bin/ruff format --no-cache --force-exclude --check {sources...}").run()
 }
 
-/// Checks the Python that the product ships, and the generator of clusters. Magnum and its libraries are only on the operator's host.
+/// Checks the Python that the product ships, and the generator of clusters. Magnum and its libraries are
+/// only on the operator's host.
 fn mypy() -> Result<()> {
     let venv = Python::Current.venv("mypy-2.5.0", &["mypy==2.5.0"])?;
     let sources = &sources(&["node/src/*.py", "tests/adoption/*.py"])?;
