@@ -161,11 +161,14 @@ is_listening() { (: <>"/dev/tcp/127.0.0.1/$1"); }
 
 # The load balancer gets this master when its boot has ended. A webhook that stays down is the tenant's to repair, and must not block that.
 await_token_webhook() {
-    local daemon_sets await_pause=1
+    local daemon_sets labels await_pause=1
     grep -q -- --authentication-token-webhook-config-file /etc/kubernetes/manifests/kube-apiserver.yaml || return 0
     # A new cluster may get its webhook only after its masters.
     daemon_sets=$(kube get daemonsets --all-namespaces -o name) || return 0
     [[ $daemon_sets == *keystone-auth* ]] || return 0
+    # magnum-cluster-api's DaemonSet selects a label that Cluster API gave its masters. The owner would add that only after this boot.
+    read -ra labels <<<"$INHERITED_LABELS"
+    [ ${#labels[@]} = 0 ] || (await 60 "the Node's labels" kube label --overwrite -- node "$(name)" "${labels[@]}") || true
     (await 180 "the Keystone webhook" is_listening 8443) || : >"$folder/reason"
 }
 

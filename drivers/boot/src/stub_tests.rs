@@ -514,7 +514,7 @@ fn a_joining_master_waits_for_a_keystone_webhook_that_exists_but_does_not_fail_w
         let node = Node::with(&[]);
         node.write("etc/kubernetes/manifests/kube-apiserver.yaml", flag);
         node.write("etc/reason", "");
-        let parts = [COMMON, include_str!("joined-master.sh"), "folder=/etc/\n"];
+        let parts = [COMMON, include_str!("joined-master.sh"), "folder=/etc/ INHERITED_LABELS=\n"];
         let stubs = format!(
             r#"kube() {{ echo {daemon_set}; }}; await() {{ echo "$2" >"$folder/step"; fail down; }}"#
         );
@@ -524,4 +524,18 @@ fn a_joining_master_waits_for_a_keystone_webhook_that_exists_but_does_not_fail_w
             (waits, String::new())
         );
     }
+}
+
+#[test]
+fn a_joining_master_gets_the_labels_that_the_webhooks_pod_selects_before_it_waits_for_that() {
+    let node = Node::with(&[]);
+    node.stub("kubectl", "echo k8s-keystone-auth");
+    node.write("etc/kubernetes/manifests/kube-apiserver.yaml", "--authentication-token-webhook-config-file");
+    let parts = [COMMON, include_str!("joined-master.sh"), "folder=/etc/ PREFIX=master NUMBER=1\n"];
+    let stubs = r#"kube() { kubectl "$@"; }; is_listening() { kubectl listening; }"#;
+    let labels = "node-role.kubernetes.io/master= a=b";
+    assert!(node.call(&parts, &format!("{stubs}; INHERITED_LABELS='{labels}'; await_token_webhook")));
+    let calls = node.read("calls");
+    let expected = format!("label --overwrite -- node master-000001 {labels}\nkubectl listening\n");
+    assert!(calls.ends_with(&expected), "{calls}");
 }

@@ -197,6 +197,12 @@ fn start(state: &State, slot: &Slot) -> &'static str {
     }
 }
 
+/// Returns the labels that the old driver gave this node's group, as `kubectl label` takes them.
+fn inherited_labels(config: &Config, slot: &Slot) -> Vec<String> {
+    let labels = config.inherited.as_ref().and_then(|old| old.node_labels.get(&slot.machine.group));
+    labels.into_iter().flatten().map(|(name, value)| format!("{name}={value}")).collect()
+}
+
 fn node_settings(state: &State, config: &Config, slot: &Slot) -> Vec<(&'static str, String)> {
     let masters = Vec::from_iter(state.masters().filter_map(|master| master.addresses.fixed.clone()));
     let predecessors = Vec::from_iter(state.stale_members());
@@ -208,6 +214,7 @@ fn node_settings(state: &State, config: &Config, slot: &Slot) -> Vec<(&'static s
     };
     vec![
         ("NODE_NAME", slot.inherited_name.clone().unwrap_or_default()),
+        ("INHERITED_LABELS", inherited_labels(config, slot).join(" ")),
         ("PREFIX", slot.id.group.clone()),
         ("NUMBER", slot.id.index.to_string()),
         ("ADDRESS", slot.addresses.fixed.clone().unwrap_or_default()),
