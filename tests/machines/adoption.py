@@ -431,7 +431,7 @@ def main(name: str = "", *steps: str) -> None:
         sys.exit(f"usage: adoption.py chart|topology [{'] ['.join(STEPS)}]")
     hand_built.start_registry()
     if name == "topology":
-        magnum.keep_adapting_containerd()
+        magnum.keep_adapting(magnum.other, magnum.adapt_containerd)
     subject = Subject(clusters[name])
     for step in steps or STEPS:
         run_step(step, partial(STEPS[step], subject))

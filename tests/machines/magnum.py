@@ -13,6 +13,7 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
@@ -202,30 +203,39 @@ def adapt_containerd(server: str) -> None:
         machines("exec", server, "sh", "-c", f"cat >{config}; systemctl restart containerd", stdin=original)
 
 
-def keep_adapting_containerd() -> None:
-    """Until the process ends, for each new server of magnum-cluster-api's tenant."""
+def drop_cloud_provider(server: str) -> None:
+    """The older drivers give the API server a flag that Kubernetes 1.33 has removed."""
+    script = '! grep -qse --cloud-provider= "$0" || sed -i /--cloud-provider=/d "$0"'
+    machines("exec", server, "sh", "-c", script, "/etc/kubernetes/manifests/kube-apiserver.yaml")
+
+
+def keep_adapting(tenant: Tenant, change: Callable[[str], None]) -> None:
+    """Until the process ends, changes each new server of the tenant again and again while it boots."""
 
     def adapt() -> None:
-        compute, adapted = Tenant(other.name).api.compute, set()
+        compute, adapted = Tenant(tenant.name).api.compute, set()
         while True:
             # A server may be booting or going away.
             with suppress(AssertionError, SDKException):
                 for server in compute.servers(details=False, status="ACTIVE"):
                     if server.id not in adapted:
                         booted = machines("exec", server.id, "find", "/var/lib/cloud", "-name", "boot-finished")
-                        adapt_containerd(server.id)
+                        change(server.id)
                         adapted |= {server.id} if booted else set()
             time.sleep(3)
 
     threading.Thread(target=adapt, daemon=True).start()
 
 
-def allow_empty_disk_setup() -> None:
-    """With an etcd volume, magnum-cluster-api 0.38 gives workers an empty `diskSetup`, for which Cluster API 1.13 refuses them."""
-    name = "kubeadmconfigs.bootstrap.cluster.x-k8s.io"
-    versions = [version["name"] for version in json.loads(management("get", "crd", name, "-o", "json"))["spec"]["versions"]]
-    path = f"/spec/versions/{versions.index('v1beta2')}/schema/openAPIV3Schema/properties/spec/properties/diskSetup/minProperties"
-    management("patch", "crd", name, "--type", "json", "-p", json.dumps([{"op": "add", "path": path, "value": 0}]))
+def allow_empty_values() -> None:
+    """Cluster API 1.13 refuses the empty files of magnum-cluster-api 0.28, and the empty `diskSetup` of 0.38 with an etcd volume."""
+
+    def relax(schema: Json) -> Json:
+        return {key: value for key, value in schema.items() if key not in ("minLength", "minItems", "minProperties")}
+
+    for kind in ("kubeadmconfigs.bootstrap", "kubeadmconfigtemplates.bootstrap", "kubeadmcontrolplanes.controlplane"):
+        definition = json.loads(management("get", "crd", f"{kind}.cluster.x-k8s.io", "-o", "json"), object_hook=relax)
+        run("kubectl", "--kubeconfig", str(MANAGEMENT), "replace", "-f", "-", stdin=json.dumps(definition))
 
 
 def create_with_topology(cluster: MagnumCluster, labels: dict[str, str]) -> None:
@@ -235,7 +245,8 @@ def create_with_topology(cluster: MagnumCluster, labels: dict[str, str]) -> None
         assert cluster.objects("kubeadmcontrolplanes")[0]["status"].get("initialization", {}).get("controlPlaneInitialized")
         return len(cluster.nodes()) == 2
 
-    keep_adapting_containerd()
+    allow_empty_values()
+    keep_adapting(other, adapt_containerd)
     # The driver's default, amphorav2, is a provider that the test cloud lacks.
     cluster.begin("k8s_cluster_api_ubuntu", labels | {"kube_tag": "v1.33.4", "octavia_provider": "amphora"})
     eventually("the nodes", has_nodes, 1200)
@@ -248,7 +259,6 @@ def create_topology() -> None:
     labels["master_lb_allowed_cidrs"] = "192.0.2.0/24"
     # One build of Calico serves both drivers, and only the manifest of its own version grants it all that it reads.
     labels["calico_tag"] = served_chart("tigera-operator")["version"]
-    allow_empty_disk_setup()
     create_with_topology(topology, COMMON_LABELS | labels)
 
 
@@ -262,6 +272,7 @@ def delete_topology() -> None:
 
 
 def create_older_chart() -> None:
+    keep_adapting(demo, drop_cloud_provider)
     older_chart.set_chart_values(is_plain=True)
     older_chart.begin("k8s_capi_helm_v1", {})
     older_chart.wait("CREATE_COMPLETE")
@@ -275,7 +286,10 @@ def delete_older_chart() -> None:
 
 
 def create_older_topology() -> None:
-    create_with_topology(older_topology, {})
+    keep_adapting(other, drop_cloud_provider)
+    # This release knows the add-ons' versions only up to Kubernetes 1.31, and Cluster API 1.13 refuses its empty zone.
+    labels = {"cloud_provider_tag": "v1.31.1", "availability_zone": "nova", "control_plane_availability_zones": "nova"}
+    create_with_topology(older_topology, labels | {"cinder_csi_enabled": "false"})
     wait_until_adoptable(older_topology, older_topology.name)
 
 
