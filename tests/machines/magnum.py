@@ -243,6 +243,9 @@ def create_with_topology(cluster: MagnumCluster, labels: dict[str, str]) -> None
         cluster.configure()
         # A request to a load balancer without members would take a minute.
         assert cluster.objects("kubeadmcontrolplanes")[0]["status"].get("initialization", {}).get("controlPlaneInitialized")
+        if cluster is older_topology:
+            # Its manifest of Calico does not work with the hand-built version.
+            cluster.kubectl("apply", "-f", str(STATE / "pod-network.yaml"))
         return len(cluster.nodes()) == 2
 
     allow_empty_values()
