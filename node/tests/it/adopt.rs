@@ -333,7 +333,12 @@ impl Site {
 
 #[test]
 fn clusters_of_both_drivers_are_adoptable_by_reads_alone_and_leave_no_secret_in_the_evidence() {
-    for (recording, driver) in [("chart", "magnum-capi-helm"), ("topology", "magnum-cluster-api")] {
+    for (recording, driver) in [
+        ("chart", "magnum-capi-helm"),
+        ("older-chart", "magnum-capi-helm"),
+        ("topology", "magnum-cluster-api"),
+        ("older-topology", "magnum-cluster-api"),
+    ] {
         let site = Site::new(recording);
         let (status, report) = site.report("--kubeconfig kubeconfig --evidence evidence.json");
         assert_eq!(

@@ -68,7 +68,12 @@ fn with(evidence: &Value, pointer: &str, value: Value) -> Value {
 
 #[test]
 fn the_recorded_clusters_get_their_verdicts() {
-    for (name, driver, workers) in [("chart", Driver::CapiHelm, 2), ("topology", Driver::ClusterApi, 1)] {
+    for (name, driver, workers) in [
+        ("chart", Driver::CapiHelm, 2),
+        ("older-chart", Driver::CapiHelm, 1),
+        ("topology", Driver::ClusterApi, 1),
+        ("older-topology", Driver::ClusterApi, 1),
+    ] {
         let report = inspect(recorded(name));
         assert_eq!((report.verdict, report.driver), (Verdict::Adoptable, Some(driver)), "{report:#?}");
         let groups = Vec::from_iter(report.groups.iter().map(|group| (group.name.as_str(), group.size)));
@@ -145,7 +150,7 @@ fn an_unknown_field_in_any_setting_of_a_node_is_an_obstacle_and_its_value_is_not
         "/networking",
         "/deletion",
         "/rootVolume",
-        "/availabilityZone",
+        "/additionalBlockDevices",
         "/schedulerHint",
         // A flag is its name and its value.
         "xtraArgs/",
