@@ -51,6 +51,7 @@ PERMISSIONS = (
         "A master has one data volume, for etcd, and keeps its few images on its root disk. Without an old volume for etcd, "
         "the new one must match that for containers.",
     ),
+    Permission(r"beside a local root disk, a local etcd volume: .*", is_dropped, "etcd stays on the hypervisor's disk."),
     Permission(r"certificate name (127\.0\.0\.1|localhost|192\.0\.2\.10)", is_added, "The API's own addresses."),
     Permission(
         r"kube-controller-manager --cluster-signing-cert-file",

@@ -115,9 +115,11 @@ def old_node(case: Json, group: str, zone: str | None) -> Traits:
         "API": case["control_plane"]["configuration"]["controlPlaneEndpoint"],
     }
     for purpose, disk in blueprint["disks"].items():
-        # See the permission for a master's volume.
+        # See the permissions for a master's volumes.
         if blueprint["is_master"] and purpose == "docker":
             purpose = "master's second" if "etcd" in blueprint["disks"] else "etcd"
+        if disk["is_local"] and "root" not in blueprint["disks"]:
+            purpose = f"beside a local root disk, a local {purpose}"
         named = zone if disk["zone"] == OF_SERVER else disk["zone"]
         kind = "(local disk)" if disk["is_local"] else disk["type"]
         traits |= of_volume(purpose, disk["size"], kind, named or case["draw"]["volume_zones"][0])

@@ -118,7 +118,7 @@ const TASKS: &[Task] = &[
         needs: &[Compilers, Packages(&["iproute2"])], run: |_| integrations::monitoring() },
     Task { usage: "import-magnum", duration: "4 min", summary: "imports templates and quotas from a real Magnum, and compares both sides",
         needs: &[Compilers], run: |_| integrations::import_magnum() },
-    Task { usage: "test-adoption [COUNT [FIRST-SEED] | --again]", duration: "20 min", summary: "draws 200 clusters of Magnum's Cluster API drivers, adopts them, and compares old and new nodes",
+    Task { usage: "test-adoption [COUNT [FIRST-SEED] | --again]", duration: "30 min", summary: "draws 200 clusters of Magnum's Cluster API drivers, adopts them, and compares old and new nodes",
         needs: &[Compilers, Packages(&["python3"])], run: adoption::run },
     Task { usage: "test-install deb|image|git [DIRECTORY]", duration: "1 min", summary: "installs as a user would, and kills the leader of three members",
         needs: &[Compilers, Docker], run: test_install },

@@ -32,6 +32,7 @@ const PAUSES_WITHOUT_HEALING: usize = 60;
 const POLLS: [(&str, &str); 2] = [("conductor.poll_min", "1s"), ("conductor.poll_max", "1s")];
 /// The heartbeat with which a successor ends its rehearsal.
 const REHEARSED: &str = "its predecessor to leave";
+const DEPLOYMENTS: &str = "/apis/apps/v1/deployments";
 const MASTERS: &str = "default-master";
 
 /// A step that the product has refused or not finished, with its own words.
@@ -196,9 +197,12 @@ impl Trial {
 
     fn manage(&mut self) -> Step {
         self.record["manage"] = succeeded(&self.site.run("manage --all"))?.into();
-        // The owner's upkeep ends with this binding.
+        // The owner's upkeep ends with this binding, and then with the autoscaler.
         let binding = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/jeroboam:view";
         self.wait("", |trial, _| trial.site.state().old.workload.get(binding).is_object())?;
+        if self.case["blueprints"].as_object().unwrap().values().any(|group| group["bounds"].is_array()) {
+            self.wait("", |trial, _| !trial.site.state().old.workload.list(DEPLOYMENTS).is_empty())?;
+        }
         self.record["managed"] = json!({"cluster": self.get(""), "groups": self.groups()});
         Ok(())
     }
@@ -220,7 +224,7 @@ impl Trial {
             }
             self.resize(name, json!({"node_count": count}))?;
         }
-        let deployments = self.site.state().old.workload.list("/apis/apps/v1/deployments");
+        let deployments = self.site.state().old.workload.list(DEPLOYMENTS);
         self.record[if is_committed { "deployments" } else { "managed_deployments" }] = deployments.into();
         Ok(())
     }

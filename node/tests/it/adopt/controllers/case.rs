@@ -19,6 +19,8 @@ fn fill_cloud(cloud: &mut Cloud, case: &Value) {
     for (kind, resources) in case["cloud"].as_object().unwrap() {
         cloud.resources.all(key(kind)).extend(list(resources));
     }
+    // The volumes of a large case exceed the default.
+    cloud.quotas.insert("gigabytes", 10_000);
     let zones = |field: &str| list(&case["draw"][field]);
     cloud.zones = zones("compute_zones").iter().map(|zone| (key(text(zone)), true)).collect();
     cloud.volume_zones = Some(zones("volume_zones").iter().map(|zone| text(zone).to_owned()).collect());
