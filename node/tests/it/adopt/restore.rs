@@ -46,9 +46,13 @@ fn a_committed_cluster_survives_each_older_backup_and_returns_with_any_that_has_
 
 #[test]
 fn the_members_commit_no_held_cluster_that_cluster_api_runs() {
-    let site = Handover::new();
+    let mut site = Handover::new();
     said(&site.run("hold chart"));
-    let refused = site.send(&format!("POST /v1/jeroboam/adoptions/{UUID}"), &json!({"stage": "committing"}));
+    let line = format!("POST /v1/jeroboam/adoptions/{UUID}");
+    let commit = json!({"stage": "committing"});
+    // A cluster gets its owner a moment after its hold.
+    site.until(&line, &commit, |answer| answer.status != 503);
+    let refused = site.send(&line, &commit);
     assert!(refused.body.to_string().contains("Cluster API still works on it"), "{}", refused.body);
     assert_eq!((refused.status, site.stage()), (409, json!("held")));
 }
