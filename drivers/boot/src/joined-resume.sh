@@ -110,7 +110,7 @@ update_shared_objects() {
         # A new kubeadm may bind further roles. The configuration goes last, because it marks the work as done.
         run_kubeadm init phase bootstrap-token --skip-token-print "${options[@]}"
         publish_cluster_info
-        run_kubeadm init phase upload-config kubelet "${options[@]}"
+        # The kubelets' configuration stays, because it may have the tenant's edits. A node patches in what depends on its image.
         run_kubeadm init phase upload-config kubeadm "${options[@]}"
     fi
     upgrade_kubeadm_addons

@@ -506,6 +506,19 @@ fn a_rehearsal_hides_each_ca_without_a_key_from_kubeadm() {
 }
 
 #[test]
+fn an_only_masters_successor_uploads_its_configuration_but_keeps_that_of_the_kubelets() {
+    let node = Node::with(&["run_kubeadm", "publish_cluster_info", "upgrade_kubeadm_addons"]);
+    let parts =
+        [COMMON, include_str!("joined-resume.sh"), "folder=/etc/ KUBECONFIG= PREFIX=master NUMBER=0\n"];
+    let stubs =
+        "kube() { echo node/master-000000; }; has_own_ca() { :; }; has_own_configuration() { false; }";
+    assert!(node.call(&parts, &format!("{stubs}; update_shared_objects")));
+    let calls = node.read("calls");
+    assert!(calls.contains("upload-config kubeadm"), "{calls}");
+    assert!(!calls.contains("upload-config kubelet"), "{calls}");
+}
+
+#[test]
 fn a_joining_master_waits_for_a_keystone_webhook_that_exists_but_does_not_fail_with_it() {
     const FLAG: &str = "- --authentication-token-webhook-config-file=/webhook.yaml";
     for (flag, daemon_set, waits) in
