@@ -69,10 +69,8 @@ impl Options {
             self.controller_manager.push(flag("cloud-provider", "external"));
         }
         if plan.keystone_auth {
-            self.api_server.push(flag(
-                "authentication-token-webhook-config-file",
-                "/etc/kubernetes/pki/keystone-webhook.yaml",
-            ));
+            self.api_server
+                .push(flag(labels::TOKEN_WEBHOOK_FLAG, "/etc/kubernetes/pki/keystone-webhook.yaml"));
         }
         if let Some(plugins) = &self.admission_plugins {
             self.api_server.push(flag("enable-admission-plugins", &format!("NodeRestriction,{plugins}")));

@@ -17,9 +17,6 @@ use crate::{
 pub(crate) const ETCD_DEVICE: &str = "etcd";
 pub(crate) const CONTAINERS_DEVICE: &str = "docker";
 
-/// A label holds no longer list.
-const MAX_ZONES: usize = 16;
-
 /// Returns the zones for a group's next servers. It is empty if Nova chooses.
 pub(crate) fn zones<'a>(facts: &'a Facts, group: &'a MachineGroup) -> BTreeSet<&'a str> {
     let objects = &facts.objects;
@@ -37,7 +34,7 @@ pub(crate) fn zones<'a>(facts: &'a Facts, group: &'a MachineGroup) -> BTreeSet<&
     let open = open_zones(objects);
     let are_apart = taken.len() == masters.len();
     let can_spread = are_apart && open.is_superset(&taken) && !share_a_host(facts, group);
-    if can_spread && open.len() <= MAX_ZONES { open } else { taken }
+    if can_spread && open.len() <= labels::MAX_ZONES { open } else { taken }
 }
 
 /// Returns the zones among which Cluster API chooses for a master.

@@ -20,7 +20,7 @@ use crate::{
 /// Both drivers add the Keystone webhook to the API server's manifest after kubeadm has run, so kubeadm's
 /// configuration lacks it.
 const WEBHOOK_FLAGS: [&str; 3] = [
-    "authentication-token-webhook-config-file",
+    labels::TOKEN_WEBHOOK_FLAG,
     "authorization-webhook-config-file",
     // They append `Webhook` as a second flag, after kubeadm's `Node,RBAC`.
     AUTHORIZATION_MODE,

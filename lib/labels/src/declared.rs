@@ -10,6 +10,9 @@ use crate::{
     label::{Change::*, Condition, Drivers::*, IfIgnored::*, Label, Labels},
 };
 
+/// The length of the longest list of zones.
+pub const MAX_ZONES: usize = 16;
+
 /// Each entry has the summary for users, on one line; the name, kind, drivers and result of a change; and any other fields of [`Label`].
 macro_rules! declare {
     ($(#[doc = $summary:literal] $constant:ident = $name:literal, $kind:expr, $drivers:expr, $change:expr $(, $field:ident: $value:expr)*;)*) => {
@@ -27,9 +30,9 @@ declare! {
     /// Nova's zone for the servers. With every driver, a member with that `member.zone` is preferred as the owner.
     AVAILABILITY_ZONE = "availability_zone", Name, Cloud, Group, is_per_group: true;
     /// Spreads each group's nodes evenly over these zones of Nova, in place of `availability_zone`.
-    AVAILABILITY_ZONES = "availability_zones", Names(16), OpenStack, Zones, is_per_group: true, since: 18;
+    AVAILABILITY_ZONES = "availability_zones", Names(MAX_ZONES), OpenStack, Zones, is_per_group: true, since: 18;
     /// Spreads the masters over these zones, whatever the other two labels say.
-    CONTROL_PLANE_AVAILABILITY_ZONES = "control_plane_availability_zones", Names(16), OpenStack, Zones, since: 18;
+    CONTROL_PLANE_AVAILABILITY_ZONES = "control_plane_availability_zones", Names(MAX_ZONES), OpenStack, Zones, since: 18;
     /// Whether the workers are virtual machines or bare metal; by default as the template's `server_type` says.
     WORKER_SERVER_TYPE = "worker_server_type", Choice(&["vm", "bm"]), OpenStack, Workers, is_per_group: true, since: 18;
     /// The extended resources of each worker, such as GPUs, so that the autoscaler can grow an empty group for pods that need them.

@@ -27,6 +27,9 @@ const MAX_NAME_BYTES: usize = 253;
 /// A command-line option, without its dashes.
 pub type Flag = (String, String);
 
+/// The option with which an API server asks a webhook, such as Keystone's, about tokens.
+pub const TOKEN_WEBHOOK_FLAG: &str = "authentication-token-webhook-config-file";
+
 /// The valid values of a label. Its text completes "must be".
 #[derive(Clone, Copy, Debug, Display, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each variant has its text")]

@@ -19,7 +19,7 @@ use model::{
 
 pub use self::{
     declared::*,
-    kind::{Flag, Kind, Mirror, cidrs, flags, resource},
+    kind::{Flag, Kind, Mirror, TOKEN_WEBHOOK_FLAG, cidrs, flags, resource},
     label::{Change, Condition, Drivers, IfIgnored, Invalid, Label, Labels, get},
     removed::{Component, RemovedFlag, removed_flags},
 };

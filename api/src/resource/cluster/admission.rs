@@ -317,8 +317,8 @@ pub(super) fn replace_master(
     template: &TemplateSpec,
     cluster_version: u32,
 ) -> Result<(), Error> {
-    let subject = Subject { cluster: &cluster.wanted, template };
-    driver::check(call, &cluster.driver, |driver| driver.check_master_replacement(subject))?;
+    let in_effect = cluster.in_effect(template);
+    driver::check(call, &cluster.driver, |driver| driver.check_master_replacement(in_effect.subject()))?;
     if !Gate::MasterReplacement.is_open(cluster_version) {
         return Err(Error::class(
             Class::Conflict,
@@ -390,7 +390,8 @@ pub(crate) fn relabel_group(
     group: &NodeGroup,
 ) -> Result<Warning, Error> {
     let driver = cluster.driver.as_str();
-    let subject = Subject { cluster: &cluster.wanted, template };
+    let in_effect = cluster.in_effect(template);
+    let subject = in_effect.subject();
     driver::check(call, driver, |driver| driver.check_node_labels(subject, group))?;
     let effect = if ignores(call, driver, subject, Setting::Group("node_labels")) {
         format!("have no effect with driver {driver}")

@@ -61,11 +61,10 @@ pub(crate) struct Config {
 impl Config {
     /// Whether the API servers ask a webhook, such as Keystone's, about tokens.
     pub(crate) fn has_token_webhook(&self) -> bool {
-        const FLAG: &str = "authentication-token-webhook-config-file";
         let inherited = self.inherited.as_ref();
         let flags = inherited.and_then(|old| old.kubeadm.cluster["apiServer"]["extraArgs"].as_array());
-        flags.into_iter().flatten().any(|flag| flag["name"] == FLAG)
-            || self.options.api_server.iter().any(|(name, _)| name == FLAG)
+        flags.into_iter().flatten().any(|flag| flag["name"] == labels::TOKEN_WEBHOOK_FLAG)
+            || self.options.api_server.iter().any(|(name, _)| name == labels::TOKEN_WEBHOOK_FLAG)
     }
 
     /// Returns the manifest for the file of a booting master. The cluster's Secret replaces it, if it exists.
