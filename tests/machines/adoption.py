@@ -256,7 +256,9 @@ def prepare(subject: Subject) -> None:
     if old is magnum.topology:
         # The driver makes no class for Cinder's built-in volume type, which is the only one here.
         metadata = {"name": "own", "annotations": {"storageclass.kubernetes.io/is-default-class": "true"}}
-        old.apply({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": metadata, "provisioner": CSI})
+        # Otherwise the provisioner may ask for a master's zone, which Cinder lacks.
+        own = {"metadata": metadata, "provisioner": CSI, "volumeBindingMode": "WaitForFirstConsumer"}
+        old.apply({"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass"} | own)
     claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}}
     old.apply({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "data"}, "spec": claim})
     assert visit_volume(subject, "before")[-1] == "before"
