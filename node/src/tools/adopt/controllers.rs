@@ -407,6 +407,7 @@ impl<'a> Controllers<'a> {
     async fn remove_rest_of_autoscaler(&self) -> Result<()> {
         let name = format!("{}-autoscaler", self.name);
         self.remove(Kind::new(BUILT_IN, "services"), &name).await?;
+        self.remove(Kind::new(Api::Fixed("/apis/policy/v1"), "poddisruptionbudgets"), &name).await?;
         for plural in ["clusterrolebindings", "clusterroles"] {
             let path = format!("{RBAC_PATH}/{plural}/{}", encoded(&name));
             self.management.change(Method::DELETE, &path, &Payload::Nothing).await?;

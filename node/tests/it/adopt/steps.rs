@@ -227,6 +227,7 @@ fn commit_removes_the_further_objects_of_magnum_cluster_apis_autoscaler() {
     said(&site.run("manage chart"));
     let collections = [
         "/api/v1/namespaces/magnum-demo/services",
+        "/apis/policy/v1/namespaces/magnum-demo/poddisruptionbudgets",
         "/apis/rbac.authorization.k8s.io/v1/clusterroles",
         "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
     ];
