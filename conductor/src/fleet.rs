@@ -101,8 +101,12 @@ fn is_due(
     let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;
     let in_effect = cluster.in_effect(&from);
     let subject = in_effect.subject();
+    let after = cluster.in_effect_after(&from, &to);
     Ok(driver.maintains_clusters()
-        && driver.check_upgrade(subject, masters).and(driver.check_template(subject, &to)).is_ok())
+        && driver
+            .check_upgrade(subject, masters)
+            .and(driver.check_template(subject, after.subject()))
+            .is_ok())
 }
 
 #[cfg(test)]

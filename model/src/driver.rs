@@ -153,8 +153,9 @@ pub trait Capabilities: Debug + Sync {
         Err(self.unsupported("upgrade a cluster"))
     }
 
-    /// Checks that a cluster can take the labels and fields of the template `to`.
-    fn check_template(&self, _subject: Subject<'_>, _to: &TemplateSpec) -> Result<(), String> {
+    /// Checks that a cluster can take the labels and fields of another template. `after` is the cluster as
+    /// the upgrade leaves it.
+    fn check_template(&self, _before: Subject<'_>, _after: Subject<'_>) -> Result<(), String> {
         Ok(())
     }
 

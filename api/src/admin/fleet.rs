@@ -80,7 +80,9 @@ fn is_upgradable(
     let in_effect = cluster.in_effect(&from);
     let subject = in_effect.subject();
     let checked = driver::check(call, &cluster.driver, |driver| {
-        driver.check_upgrade(subject, masters).and(driver.check_template(subject, to))
+        driver
+            .check_upgrade(subject, masters)
+            .and(driver.check_template(subject, cluster.in_effect_after(&from, to).subject()))
     });
     Ok(checked.is_ok() && driver::maintains_clusters(call, &cluster.driver))
 }

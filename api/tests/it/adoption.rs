@@ -362,6 +362,43 @@ async fn an_invalid_label_that_has_no_effect_prevents_no_request() {
 }
 
 #[tokio::test]
+async fn an_ignored_label_of_the_template_stays_without_effect_through_upgrades() {
+    const RANGES: &str = "master_lb_allowed_cidrs";
+    let mut site = Site::new().await;
+    let ignored = json!({RANGES: "192.0.2.0/24"});
+    let mut first = None;
+    let templates = [
+        ("old", &ignored),
+        ("same", &ignored),
+        ("other", &json!({RANGES: "0.0.0.0/0"})),
+        ("none", &json!({})),
+    ];
+    for (name, labels) in templates {
+        let fields = json!({"name": name, "coe": "kubernetes", "image_id": "atomic", "driver": "openstack"});
+        let body = with(fields, "/labels", labels.clone()).to_string();
+        let created = site.send(site.server.post("/v1/clustertemplates", &body).as_("other")).await;
+        first.get_or_insert(created.is(201).json());
+    }
+    site.template = first.unwrap()["uuid"].as_str().unwrap().to_owned();
+    let mut request = with(site.request(), "/labels", ignored);
+    request["observed_labels"] = json!({RANGES: "198.51.100.0/24"});
+    site.import(&request).await.is(200);
+    for stage in ["managed", "committing", "committed"] {
+        site.advance(stage).await.is(200);
+    }
+    let upgrade = async |name| site.change("POST /actions/upgrade", &json!({"cluster_template": name})).await;
+    assert!(upgrade("other").await.is(400).text.contains("cannot be changed by a template"));
+    for name in ["same", "none"] {
+        upgrade(name).await.is(202);
+        site.await_update().await;
+        assert_eq!(in_effect(&site).await.0[RANGES], "198.51.100.0/24", "{name}");
+    }
+    site.change("PATCH ", &json!([{"op": "add", "path": "/labels/team", "value": "shop"}])).await.is(202);
+    site.await_update().await;
+    assert_eq!(in_effect(&site).await.0[RANGES], "198.51.100.0/24", "another change keeps the ranges");
+}
+
+#[tokio::test]
 async fn each_stage_permits_its_own_requests() {
     let site = Site::new().await;
     let of_workers =

@@ -222,6 +222,9 @@ pub(super) fn commit(
     let mut cluster = Cluster { template_id: new.id, ..cluster };
     let masters = target.is_some_and(|target| target.is_default);
     relabel(&mut cluster.wanted, &old, &new.spec, sets_version && masters);
+    if let Some(adoption) = &mut cluster.adoption {
+        adoption.follow_upgrade(&cluster.wanted, &nodegroup::query::of_cluster(context.tables, cluster.id)?);
+    }
     if masters && let Some(resolved) = &mut cluster.resolved {
         resolved.image.clone_from(&operation.resolved_image);
     }

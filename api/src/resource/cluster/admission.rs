@@ -429,17 +429,16 @@ pub(super) fn upgrade(
             "cannot upgrade: the new template has a different {field}; create a new cluster instead"
         )));
     }
+    let after = cluster.in_effect_after(from, to);
     if follows_labels {
-        driver::check(call, driver, |driver| driver.check_template(subject, to))?;
+        driver::check(call, driver, |driver| driver.check_template(subject, after.subject()))?;
     }
     // With other drivers, an upgrade changes only the image, the Kubernetes version and the healing policy.
     let changed = changed(&from.labels, &to.labels);
     validate_labels(&changed)?;
     snapshot_schedule(call, driver, &changed)?;
     // A template may bring a label together with the one that it needs.
-    let mut relabelled = cluster.wanted.clone();
-    model::cluster::upgrade::relabel(&mut relabelled, from, to, true);
-    let subject = Subject { cluster: &relabelled, template: from };
+    let subject = Subject { template: from, ..after.subject() };
     let mut ignored = Vec::new();
     for (name, value) in labels::requested(&changed) {
         let is_followed = follows_labels || name == "kube_tag";

@@ -3,7 +3,6 @@
 use drivers_cloud::capabilities::{self, KUBERNETES, desired};
 use drivers_core::{DesiredCluster, Error};
 use model::{
-    cluster::upgrade::relabel,
     driver::{Adopted, Capabilities, Setting, Subject},
     ledger::{Inventory, LedgerRow},
     network::{Cidr, ClusterRanges},
@@ -11,7 +10,6 @@ use model::{
     operation::{Machine, Operation},
     plan::{Records, ServerChange},
     snapshot::Snapshot,
-    template::TemplateSpec,
 };
 
 use crate::{
@@ -116,22 +114,21 @@ impl Capabilities for OpenStackCapabilities {
         )
     }
 
-    fn check_template(&self, subject: Subject<'_>, to: &TemplateSpec) -> Result<(), String> {
-        capabilities::check_script_settings(Subject { template: to, ..subject })?;
-        let mut after = desired(Subject { template: to, ..subject });
-        relabel(&mut after.spec, subject.template, to, true);
+    fn check_template(&self, before: Subject<'_>, after: Subject<'_>) -> Result<(), String> {
+        capabilities::check_script_settings(Subject { template: after.template, ..before })?;
         // A template without a label must not leave the cluster less protected.
         for label in [labels::SSH_ALLOWED_CIDRS, labels::SECRETS_ENCRYPTION, labels::KUBELET_CERTIFICATES] {
             let is_removed =
-                label.given(&subject.cluster.labels).is_some() && label.given(&after.spec.labels).is_none();
-            if is_removed && label.applies(subject) {
+                label.given(&before.cluster.labels).is_some() && label.given(&after.cluster.labels).is_none();
+            if is_removed && label.applies(before) {
                 return Err(format!(
                     "cannot upgrade: the template would remove the label {}; update the cluster first",
                     label.name
                 ));
             }
         }
-        check_relabelling(&desired(subject), &after).map_err(|error| format!("cannot upgrade: {error}"))
+        check_relabelling(&desired(before), &desired(after))
+            .map_err(|error| format!("cannot upgrade: {error}"))
     }
 
     fn maintains_clusters(&self) -> bool {

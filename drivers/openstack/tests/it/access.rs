@@ -74,12 +74,12 @@ async fn an_upgrade_drops_no_protection_and_an_older_cluster_accepts_the_labels_
         protected.template.labels.clone_from(&protected.spec.labels);
         assert!(
             OpenStackCapabilities
-                .check_template(protected.subject(), &older.template)
+                .check_template(protected.subject(), older.subject())
                 .unwrap_err()
                 .contains(name)
         );
         assert_eq!(
-            OpenStackCapabilities.check_template(older.subject(), &protected.template).is_err(),
+            OpenStackCapabilities.check_template(older.subject(), protected.subject()).is_err(),
             name == "master_lb_allowed_cidrs"
         );
     }

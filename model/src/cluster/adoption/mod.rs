@@ -163,6 +163,17 @@ impl Adoption {
         }
     }
 
+    /// Forgets the ignored labels that an upgrade has replaced or dropped. The value in effect for a dropped
+    /// one stays, because a new template must not open an API or turn off healing by leaving a label out.
+    pub(crate) fn follow_upgrade(&mut self, spec: &ClusterSpec, groups: &[NodeGroup]) {
+        let Some(ignored) = &mut self.ignored else { return };
+        for label in ignored.forget_changed(spec, groups) {
+            if spec.labels.get(&label.name).is_some_and(|value| !ignored.has_label(&label.name, value)) {
+                self.implied_labels.remove(&label.name);
+            }
+        }
+    }
+
     /// Gives a spec, its template and its groups the meaning that they had for the old driver. Neither driver
     /// gave nodes floating IPs.
     pub fn substitute(&self, spec: &mut ClusterSpec, template: &mut TemplateSpec, groups: &mut [NodeGroup]) {
@@ -197,7 +208,19 @@ impl Cluster {
     /// Returns its spec and its template without the settings that an adoption ignores, and with those that it
     /// implies. A check of the stored ones could refuse a request for a label that has no effect.
     pub fn in_effect(&self, template: &TemplateSpec) -> InEffect {
-        let mut effective = InEffect { spec: self.wanted.clone(), template: template.clone() };
+        self.substituted(self.wanted.clone(), template)
+    }
+
+    /// Returns the same after an upgrade of its masters from the template `from` to `to`. That changes the
+    /// stored labels, so an ignored one stays ignored if both templates have it.
+    pub fn in_effect_after(&self, from: &TemplateSpec, to: &TemplateSpec) -> InEffect {
+        let mut spec = self.wanted.clone();
+        super::upgrade::relabel(&mut spec, from, to, true);
+        self.substituted(spec, to)
+    }
+
+    fn substituted(&self, spec: ClusterSpec, template: &TemplateSpec) -> InEffect {
+        let mut effective = InEffect { spec, template: template.clone() };
         if let Some(adoption) = &self.adoption {
             adoption.substitute(&mut effective.spec, &mut effective.template, &mut []);
         }
