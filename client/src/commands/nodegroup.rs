@@ -115,7 +115,7 @@ impl Create {
             "max_node_count": self.max_nodes,
             "flavor_id": self.flavor,
             "image_id": self.image,
-            "node_labels": fields::dictionary(&super::labels::split(&self.node_label))?,
+            "node_labels": fields::dictionary(&super::labels::split_node_labels(&self.node_label))?,
             "node_taints": fields::unless_empty(&self.taint),
         });
         let body = fields::extend(body, &self.field)?;
