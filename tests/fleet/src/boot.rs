@@ -51,7 +51,8 @@ impl Booter {
             .await?;
         let setting =
             |name| between(&script, &format!("\n{name}="), "\n").ok_or(format!("its script lacks {name}"));
-        let file = |name| between(&script, &format!("\nhold {name} <<'END'\n"), "END\n");
+        // A line of Base64 may end with that word too.
+        let file = |name| between(&script, &format!("\nhold {name} <<'END'\n"), "\nEND\n");
         let cluster = setting("CLUSTER")?;
         if let (Some(certificate), Some(key)) = (file("ca.crt"), file("ca.key")) {
             let address =
