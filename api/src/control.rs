@@ -9,6 +9,8 @@ use model::{Actor, Command, command::IdempotencyKey};
 use raft::Write;
 use serde_json::Value;
 
+use crate::Condition;
+
 /// The sender of a command.
 #[derive(Clone, Debug)]
 pub struct Operator {
@@ -33,6 +35,9 @@ pub trait Control: Debug + Send + Sync {
     /// # Errors
     /// Fails if `command` is not a known command.
     async fn execute(&self, command: Value, operator: &Operator) -> Result<Value, serde_json::Error>;
+
+    /// Returns the conditions of all members, the most urgent first. It does not wait.
+    fn conditions(&self) -> Vec<Condition>;
 
     /// Starts a backup, and returns its bytes.
     ///

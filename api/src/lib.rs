@@ -27,6 +27,7 @@ mod admin;
 mod app;
 pub mod audit;
 mod auth;
+mod condition;
 mod console;
 mod control;
 mod discovery;
@@ -46,11 +47,17 @@ mod watch;
 pub use admin::{map, members, operations, orphans, ownership, plan};
 pub use app::App;
 pub use auth::{Caller, Error as TokenError, Identity, Keystone, KeystoneSettings, Policy, Tokens, policy};
+pub use condition::{Condition, RestartScope, Severity};
 pub use control::{Control, Operator};
 pub use lookup::{Lookups, Service as LookupService, Settings as LookupSettings};
 pub use metrics::exposition;
-pub use resource::cluster::{NODES_MAX, driver::named as named_driver, import::ImportPreview};
+pub use resource::cluster::{
+    NODES_MAX,
+    driver::{is_magnum as is_magnum_driver, named as named_driver},
+    import::ImportPreview,
+};
 pub use resource::operation::blocked;
+pub use resource::template::network_drivers;
 pub use rest::guard::{Activity, Framing, Peer, Rate, cors::is_origin, grouped};
 pub use router::{router, routes, service};
 pub use settings::{DefaultQuotas, Development, Drivers, Limits, Settings};

@@ -134,6 +134,24 @@ groups:
           summary: "The member {{ $labels.instance }} reports that the Raft group has lost acknowledged writes."
           runbook: docs/operating/runbook.md#jeroboamdataloss
 
+      - alert: JeroboamAlarm
+        expr: jeroboam_condition{severity="alarm",kind!~"backup_stale|disk_space|master_key|other_group|raft"} == 1
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The member {{ $labels.instance }} has the alarm {{ $labels.kind }} {{ $labels.subject }}; `jeroboam status` has the remedy."
+          runbook: docs/operating/runbook.md#jeroboamalarm
+
+      - alert: JeroboamWarning
+        expr: jeroboam_condition{severity="warning",kind!="backup_failed"} == 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The member {{ $labels.instance }} has the warning {{ $labels.kind }} {{ $labels.subject }}; `jeroboam status` has the remedy."
+          runbook: docs/operating/runbook.md#jeroboamwarning
+
       - alert: JeroboamMasterKeyMissing
         expr: jeroboam_member_alarm{kind="master_key"} == 1
         for: 5m

@@ -232,6 +232,23 @@ tests:
         exp_samples:
           - { labels: '{alertname="JeroboamMasterKeyMissing"}', value: 1 }
 
+  - name: a certificate that expires, beside an alarm that has an alert of its own
+    interval: 1m
+    input_series:
+      - { series: 'up{job="jeroboam",instance="a"}', values: 1+0x120 }
+      - { series: 'jeroboam_condition{job="jeroboam",instance="a",kind="certificate",severity="warning"}', values: 1+0x60 }
+      - { series: 'jeroboam_condition{job="jeroboam",instance="a",kind="certificate",severity="alarm"}', values: _x60 1+0x60 }
+      - { series: 'jeroboam_condition{job="jeroboam",instance="a",kind="master_key",severity="alarm"}', values: 1+0x120 }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="JeroboamWarning"}', value: 1 }
+      - expr: group by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2h
+        exp_samples:
+          - { labels: '{alertname="JeroboamAlarm"}', value: 1 }
+
   - name: a peer in another group
     interval: 1m
     input_series:

@@ -336,6 +336,54 @@ def load(url: str, authority: Path) -> Iterator[None]:
     assert count[0] > 100 and not failures, failures[:10]
 
 
+def announced_expiries() -> set[str]:
+    """Returns the certificates of the first host that `status`, `doctor`, the metrics and the log all report."""
+    status = group()
+    own = [found for found in status["conditions"] if found["kind"] == "certificate" and found["member"] == status["asked"]]
+    doctor = on_host(HOSTS[0], "jeroboam doctor --json || true")
+    metrics = on_host(HOSTS[0], f"curl -sSk --noproxy '*' https://{HOSTS[0]}:9622/metrics")
+    journal = on_host(HOSTS[0], "journalctl -u jeroboam -o cat")
+    return {
+        found["subject"]
+        for found in own
+        if found["problem"] in doctor
+        and f'kind="certificate",subject="{found["subject"]}"' in metrics
+        and f'"condition":"certificate","subject":"{found["subject"]}"' in journal
+    }
+
+
+def renewal() -> None:
+    """The role keeps a group with short-lived certificates serving, and repairs it after they have expired."""
+    url, name, ca_lifetime_s = f"https://{OUTSIDE}:9622/v1", package(), 330
+    lifetimes = {"jeroboam_certificate_lifetime": "300s", "jeroboam_ca_lifetime": f"{ca_lifetime_s}s"}
+
+    def ends() -> list[str]:
+        rows = [row for address in HOSTS[:3] for row in json.loads(on_host(address, "jeroboam pki show /etc/jeroboam/tls --json"))]
+        return [row["expires"] for row in rows] + [shell("openssl x509 -noout -enddate -in short/etc/api.pem")]
+
+    for address in HOSTS[:3]:
+        wipe(address)
+    shell(f"jeroboam setup --dir short --user short-lived --members {','.join(HOSTS[:3])} --api-url {url}")
+    shell(f"jeroboam pki renew --dir short/pki --force --valid 300s --ca-valid {ca_lifetime_s}s")
+    play("short", name, **lifetimes)
+    assert eventually("a backup", lambda: group()["newest_backup_s"] is not None)
+    with kolla_balancer("short"):
+        eventually("the load balancer", lambda: shell(f"curl -sSf --noproxy '*' --cacert short/api-ca.pem {url}/"))
+        began, seen = time.monotonic(), [ends()]
+        with load(url, HOME / "short/api-ca.pem"):
+            while time.monotonic() - began < 2 * ca_lifetime_s:
+                play("short", name, **lifetimes)
+                seen.append(ends())
+    assert all(len(set(of_one)) > 2 for of_one in zip(*seen, strict=True)), seen
+    assert all(member["incarnation"] > 2 for member in group()["members"])
+
+    expected = {"peer.tls_dir/member.pem", "peer.tls_dir/ca.pem", "api.tls_certificate", "drivers.openstack.node_ca_file"}
+    eventually("the announcements", lambda: announced_expiries() >= expected)
+    eventually("the expiry", lambda: sum("has expired" in alarm for alarm in group()["alarms"]) == 3 * len(expected), 400)
+    play("short", name)
+    assert len(voters()) == 3 and not announced_expiries()
+
+
 def upgrade() -> None:
     """The role upgrades a group of 728cfd8 behind Kolla's fragment, rolls it back and upgrades it again. No request fails."""
     url, released = f"https://{OUTSIDE}:9621/v1", os.environ["JEROBOAM_RELEASED_PACKAGE"]
@@ -366,4 +414,4 @@ def upgrade() -> None:
 
 
 if __name__ == "__main__":
-    run_steps([forget, hosts, tutorial, second_run, whole_cloud, faults, membership, broken_change, upgrade], sys.argv[1:])
+    run_steps([forget, hosts, tutorial, second_run, whole_cloud, faults, membership, broken_change, renewal, upgrade], sys.argv[1:])

@@ -121,13 +121,13 @@ pub fn map(
         Visit::Continue
     })?;
     map.unowned = owned.get(&0).copied().unwrap_or(0);
-    for member in record::all::<Member>(view)? {
+    // One that has never started is only invited. Its name field holds the verifier of its join token.
+    for member in record::all::<Member>(view)?.into_iter().filter(|member| member.incarnation > 0) {
         let lease = leases.and_then(|leases| leases.iter().find(|lease| lease.member == member.number));
         map.members.push(MapMember {
             member: member.number,
             weight: if member.weight == 0 { 100 } else { member.weight },
-            // Until an invited member joins, its name field holds the verifier of its join token.
-            name: if member.incarnation == 0 { String::new() } else { member.name },
+            name: member.name,
             zone: member.zone,
             drivers: member.drivers,
             draining: member.draining,

@@ -7,6 +7,7 @@ use serde::Serialize;
 
 use super::RULE;
 use crate::{
+    Condition,
     error::Error,
     rest::{call::Call, reply::Reply},
 };
@@ -37,7 +38,10 @@ pub(crate) struct StatusResponse {
     ready: bool,
     /// The reason why Raft cannot serve requests on this member.
     unready: Option<&'static str>,
+    /// The alarms of Raft. `conditions` has them too.
     alarms: Vec<String>,
+    /// The conditions of all members that respond, the most urgent first.
+    conditions: Vec<Condition>,
     version: &'static str,
     cluster_version: u32,
     uptime_s: u64,
@@ -76,6 +80,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<StatusResponse>, Error
         ready: status.unready.is_none() && !call.app.stopping.is_cancelled(),
         unready: status.unready.map(|reason| reason.as_str()),
         alarms: status.alarms(),
+        conditions: call.app.settings.control.iter().flat_map(|control| control.conditions()).collect(),
         version: env!("CARGO_PKG_VERSION"),
         cluster_version: model::meta::cluster_version(&*reading.view)?,
         uptime_s: call.app.started.elapsed().as_secs(),

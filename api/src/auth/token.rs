@@ -9,7 +9,10 @@
 //! ```
 //! Tokens are stored and looked up by their SHA-256, so lookup timing reveals nothing about them.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use rustc_hash::FxHashMap;
 use serde::Deserialize;
@@ -126,6 +129,17 @@ impl Tokens {
         };
         let roles = self.callers.values().flat_map(|caller| &caller.roles).map(String::as_str);
         roles.filter(|role| !role.is_empty() && !implies(role) && !policy.names_role(role)).collect()
+    }
+
+    /// Returns a digest that is equal for two files with the same tokens, users and roles.
+    pub fn fingerprint(&self) -> [u8; 32] {
+        let mut all = Sha256::new();
+        for (token, caller) in BTreeMap::from_iter(&self.callers) {
+            let roles = BTreeSet::from_iter(&caller.roles);
+            all.update(token);
+            all.update(format!("{:?} {:?} {roles:?}", caller.project_id, caller.user_id));
+        }
+        all.finalize().into()
     }
 
     /// Returns the number of tokens.

@@ -146,12 +146,34 @@ impl api::Control for Echo {
         ]))
     }
 
+    fn conditions(&self) -> Vec<api::Condition> {
+        vec![api::Condition {
+            severity: api::Severity::Warning,
+            kind: "no_backups".into(),
+            member: None,
+            subject: String::new(),
+            problem: "there is none".into(),
+            remedy: "take one".into(),
+            forbids_restart_of: api::RestartScope::None,
+        }]
+    }
+
     async fn backup(
         &self,
         operator: &api::Operator,
     ) -> Result<BoxStream<'static, std::io::Result<bytes::Bytes>>, String> {
         Ok(Box::pin(futures::stream::iter([Ok(operator.actor.user_id.clone().into())])))
     }
+}
+
+#[tokio::test]
+async fn the_status_has_the_conditions_of_the_process() {
+    let server = Server::start_with(|settings| settings.control = Some(std::sync::Arc::new(Echo))).await;
+    let status = server.get("/v1/jeroboam/status").as_("admin").send().await.is(200).json();
+    assert_eq!(
+        [&status["conditions"][0]["severity"], &status["conditions"][0]["remedy"]],
+        ["warning", "take one"]
+    );
 }
 
 #[tokio::test]

@@ -226,9 +226,12 @@ fn weight(view: &dyn View, id: ClusterId) -> Result<u64, Fault> {
     Ok(work(counts.masters.saturating_add(counts.nodes), u32::try_from(open).unwrap_or(u32::MAX)))
 }
 
-/// The cluster's driver, qualified by its Docker Engine if one is recorded.
+/// The cluster's driver, qualified by the Docker Engine that is recorded or the server that it names.
 fn required_driver(cluster: &Cluster) -> String {
-    engine_id::join(&cluster.driver, engine_id::recorded(cluster).1)
+    engine_id::join(
+        &cluster.driver,
+        engine_id::recorded(cluster).1.or_else(|| labels::attached_server(cluster)),
+    )
 }
 
 fn zone(cluster: &Cluster) -> &str {

@@ -281,6 +281,17 @@ impl Provisioner for Attach {
         &["kubernetes"]
     }
 
+    fn servers(&self) -> Vec<&str> {
+        self.servers.keys().map(String::as_str).collect()
+    }
+
+    async fn check_server(&self, name: &str) -> Result<(), Error> {
+        let client =
+            self.servers.get(name).ok_or_else(|| Error::Refused(format!("there is no server {name:?}")))?;
+        // Unlike the version, a namespace needs valid credentials.
+        with_timeout(limit::LOOK, "get a namespace", client.get("/api/v1/namespaces/default")).await.map(drop)
+    }
+
     async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         with_timeout(limit::LOOK, "get the namespace", self.find(cluster)).await
     }

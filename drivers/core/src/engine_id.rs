@@ -3,6 +3,8 @@
 //! Members can have different engines behind the same driver. A member announces `local@ENGINE` beside
 //! `local`, and a cluster's backend id is stored as `NETWORK@ENGINE`. Both are text fields that members of
 //! version 0.1.0 carry along unread, so no cluster version is needed.
+//!
+//! A member announces the existing servers of the drivers `attach` and `marathon` in the same way.
 
 const SEPARATOR: char = '@';
 

@@ -96,15 +96,18 @@ impl Registry {
         self.trusts.clone().ok_or_else(|| Error::Broken(none.to_owned()))
     }
 
-    /// The drivers that a member announces: the names of its provisioners, and `NAME@ENGINE` for each whose
-    /// engine ID is known.
+    /// The drivers that a member announces: the names of its provisioners, `NAME@ENGINE` for each whose
+    /// engine ID is known, and `NAME@SERVER` for each existing server.
     pub fn names(&self) -> Vec<String> {
         let ids = self.engine_ids();
         let engines = ids
             .iter()
             .filter(|(_, id)| id.is_some())
             .map(|(driver, id)| engine_id::join(driver, id.as_deref()));
-        self.provisioners.keys().cloned().chain(engines).collect()
+        let servers = self.provisioners().flat_map(|(driver, provisioner)| {
+            provisioner.servers().into_iter().map(|server| engine_id::join(driver, Some(server)))
+        });
+        self.provisioners.keys().cloned().chain(engines).chain(servers).collect()
     }
 
     /// The ID of the Docker Engine behind a driver, if it has one. Queries the engine only if it has never

@@ -204,6 +204,17 @@ impl Provisioner for Marathon {
         &["mesos"]
     }
 
+    fn servers(&self) -> Vec<&str> {
+        self.servers.keys().map(String::as_str).collect()
+    }
+
+    async fn check_server(&self, name: &str) -> Result<(), Error> {
+        let client =
+            self.servers.get(name).ok_or_else(|| Error::Refused(format!("there is no server {name:?}")))?;
+        let info = client.show::<serde::de::IgnoredAny>("/v2/info");
+        with_timeout(limit::LOOK, "describe itself", info).await.map(drop)
+    }
+
     async fn look(&self, cluster: &DesiredCluster) -> Result<Option<Provisioned>, Error> {
         with_timeout(limit::LOOK, "return the cluster's record", self.find(cluster)).await
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyUsagePurpose,
-    PublicKeyData,
+    PublicKeyData, SerialNumber,
 };
 use x509_parser::pem::{Pem, parse_x509_pem};
 
@@ -32,21 +32,51 @@ impl CertificateAuthority {
 
     /// Creates a self-signed CA with the given validity.
     pub fn with_validity(name: &str, now_ms: u64, valid: Duration) -> Result<Self, Error> {
-        Self::self_signed(name, Signer::new()?, now_ms, valid)
+        Self::self_signed(name, Signer::new()?, ValidityPeriod::new(now_ms, valid)?, None)
     }
 
     /// Creates a CA for an existing key (PEM). It verifies the same certificates as every other CA with this
     /// name and key.
     pub fn with_key(name: &str, key: &str, now_ms: u64) -> Result<Self, Error> {
-        Self::self_signed(name, Signer::from_pem(key)?, now_ms, VALID)
+        Self::self_signed(name, Signer::from_pem(key)?, ValidityPeriod::new(now_ms, VALID)?, None)
     }
 
-    fn self_signed(name: &str, key: Signer, now_ms: u64, valid: Duration) -> Result<Self, Error> {
+    /// Returns this CA with a certificate that lasts for `valid` from `now_ms`. Either certificate verifies
+    /// what the other has issued. It is `None` for a CA that another tool has made, whose name or issuer
+    /// would change.
+    pub fn extended(&self, now_ms: u64, valid: Duration) -> Result<Option<Self>, Error> {
+        let period = ValidityPeriod::new(now_ms, valid)?;
+        // Browsers refuse two certificates with one issuer and one serial number.
+        let serial = SerialNumber::from(now_ms);
+        let new = Self::self_signed(&self.name, Signer::from_pem(self.key().pem())?, period, Some(serial))?;
+        let is_same = names(&self.certificate_pem)? == names(&new.certificate_pem)?;
+        Ok(is_same.then_some(new))
+    }
+
+    /// Lets this CA issue certificates after its expiry, and ones that outlast it. That is only for verifiers
+    /// that ignore the period of a trust anchor, as rustls does.
+    #[must_use]
+    pub const fn ignoring_expiry(mut self) -> Self {
+        self.period.until_s = u64::MAX;
+        self
+    }
+
+    /// Whether the first certificate in `pem` names this CA as its issuer.
+    pub fn is_issuer_of(&self, pem: &str) -> Result<bool, Error> {
+        Ok(names(pem)?.issuer == names(&self.certificate_pem)?.subject)
+    }
+
+    fn self_signed(
+        name: &str,
+        key: Signer,
+        period: ValidityPeriod,
+        serial: Option<SerialNumber>,
+    ) -> Result<Self, Error> {
         if name.is_empty() {
             return Err(Error::Name(name.to_owned()));
         }
-        let period = ValidityPeriod::new(now_ms, valid)?;
         let mut params = CertificateParams::default();
+        params.serial_number = serial;
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -101,6 +131,19 @@ fn pem_of(certificate: &str) -> Result<Pem, Error> {
     } else {
         Err(invalid_certificate(format!("it is a {}", pem.label)))
     }
+}
+
+/// The encoded names in a certificate.
+#[derive(PartialEq, Eq)]
+struct Names {
+    subject: Vec<u8>,
+    issuer: Vec<u8>,
+}
+
+fn names(certificate: &str) -> Result<Names, Error> {
+    let pem = pem_of(certificate)?;
+    let parsed = pem.parse_x509().map_err(invalid_certificate)?;
+    Ok(Names { subject: parsed.subject().as_raw().to_vec(), issuer: parsed.issuer().as_raw().to_vec() })
 }
 
 /// Checks that the certificate is a CA certificate for `key`, and returns its validity period and common

@@ -19,7 +19,7 @@ macro_rules! declare {
         $(#[doc = $summary]
         pub const $constant: Label = Label { $($field: $value,)* ..Label {
             name: $name, summary: $summary.trim_ascii(), kind: $kind, drivers: $drivers, change: $change,
-            default: None, condition: None, is_per_group: false, is_always_checked: false, if_ignored: Warn, since: 0,
+            default: None, condition: None, is_per_group: false, is_always_checked: false, if_ignored: Warn, since: 0, reserved: 0,
         }};)*
         /// All declared labels.
         pub static ALL: &[Label] = &[$($constant),*];
@@ -123,7 +123,7 @@ declare! {
     /// Reserves memory and CPU for the kubelet and the system, by the flavor's size. New clusters do so by default.
     RESERVE_SYSTEM_RESOURCES = "reserve_system_resources", Boolean, OpenStack, AllNodes, since: 23;
     /// If false, a new node need not run a pod before it counts as booted, and a creation does not wait for DNS.
-    NODE_CHECKS = "node_checks", Boolean, CloudKubernetes, Live, default: Some("true");
+    NODE_CHECKS = "node_checks", Boolean, CloudKubernetes, Live, default: Some("true"), reserved: 23;
     /// Further options of the kubelets, such as `--max-pods=50`.
     KUBELET_OPTIONS = "kubelet_options", Options, CloudKubernetes, AllNodes;
     /// Further options of the API server.
@@ -207,7 +207,7 @@ declare! {
     /// Installs the add-on `autoscaler`.
     AUTO_SCALING_ENABLED = "auto_scaling_enabled", Boolean, CloudKubernetes, Live;
     /// A mirror that has the add-ons' images under the names of magnum-cluster-api, usually the same as `container_infra_prefix`.
-    MAGNUM_CLUSTER_API_PREFIX = "magnum_cluster_api_prefix", Registry, CloudKubernetes, Live;
+    MAGNUM_CLUSTER_API_PREFIX = "magnum_cluster_api_prefix", Registry, CloudKubernetes, Live, reserved: 23;
     /// The chart of the add-on `flannel`.
     FLANNEL_TAG = "flannel_tag", Tag, CloudKubernetes, Live, condition: Some(FLANNEL_CHART);
     /// The chart of the add-on `calico`.

@@ -50,6 +50,8 @@ pub struct Label {
     pub if_ignored: IfIgnored,
     /// The cluster version that has introduced it, if older clusters may have it without an effect.
     pub since: u32,
+    /// The cluster version of the release that has taken its name from the users, if that is not `since`.
+    pub reserved: u32,
 }
 
 /// A requirement in words, and its test.
@@ -134,6 +136,11 @@ impl Label {
         let version =
             if self.change == Change::Fixed { cluster.created_version } else { cluster.label_version };
         self.since > version
+    }
+
+    /// Returns the cluster version before which its name was the user's own; 0 if it never was.
+    pub fn reserved_at(&self) -> u32 {
+        self.since.max(self.reserved)
     }
 
     /// Whether the cluster knows the label, and meets its condition.

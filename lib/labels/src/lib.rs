@@ -11,7 +11,7 @@ pub mod magnum;
 mod removed;
 
 use model::{
-    cluster::ClusterSpec,
+    cluster::{Cluster, ClusterSpec},
     defaults,
     driver::{Setting, Subject},
     network::Ipv6Cidr,
@@ -33,9 +33,19 @@ fn ignored_names() -> impl Iterator<Item = &'static str> {
     IGNORED.iter().flat_map(|(_, names)| names.split_whitespace())
 }
 
+/// Returns the names of all labels that Jeroboam or Magnum defines.
+pub fn known() -> impl Iterator<Item = &'static str> {
+    ALL.iter().map(|label| label.name).chain(ignored_names())
+}
+
+/// Returns the name of the existing server that a cluster asks for, if its driver uses such servers.
+pub fn attached_server(cluster: &Cluster) -> Option<&str> {
+    let applies = ATTACH_TO.drivers.include(&cluster.driver, &cluster.coe);
+    ATTACH_TO.given(&cluster.wanted.labels).filter(|_| applies)
+}
+
 /// Returns the label of which an unknown name is probably a misspelling.
 pub fn near_miss(name: &str) -> Option<&'static str> {
-    let known = || ALL.iter().map(|label| label.name).chain(ignored_names());
     if known().any(|known| known == name) {
         return None;
     }

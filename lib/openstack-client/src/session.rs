@@ -264,6 +264,22 @@ impl Session {
         Ok(granted)
     }
 
+    /// Checks that Keystone responds and accepts this session's user. It logs in only if its token has
+    /// become invalid.
+    ///
+    /// # Errors
+    /// As [`granted`](Self::granted).
+    pub async fn check(&self) -> Result<(), Error> {
+        let granted = self.granted().await?;
+        match self.validate_own(&granted.secret).await {
+            Err(Error::Credentials(_)) => {
+                self.invalidate(&granted).await;
+                self.granted().await.map(drop)
+            }
+            validated => validated.map(drop),
+        }
+    }
+
     /// Discards a rejected token, unless it has already been replaced.
     async fn invalidate(&self, granted: &Arc<Granted>) {
         let mut current = self.current.lock().await;

@@ -36,6 +36,8 @@ pub struct Keyring {
 struct Key {
     cipher: Cipher,
     name: String,
+    /// Its line in a key file.
+    line: Zeroizing<String>,
 }
 
 /// An encrypted data key, safe to store.
@@ -58,7 +60,7 @@ impl Key {
         let named = Zeroizing::new([b"jeroboam key name ".as_slice(), bytes.as_slice()].concat());
         let digest = digest(&SHA256, &named);
         let name = digest.as_ref().iter().take(NAME_LEN).map(|byte| format!("{byte:02x}")).collect();
-        Ok(Self { cipher: Cipher::new(&bytes)?, name })
+        Ok(Self { cipher: Cipher::new(&bytes)?, name, line: Zeroizing::new(line.to_owned()) })
     }
 
     fn wrap(&self, owner: [u8; 16], key: &Secret) -> Result<Wrapped, Error> {
@@ -90,6 +92,15 @@ impl Keyring {
         let bytes = Zeroizing::new(random::<KEY_LEN>()?);
         let encoded = Zeroizing::new(STANDARD.encode(bytes.as_slice()));
         Ok(Secret::new([PREFIX.as_bytes(), encoded.as_bytes(), b"\n"].concat()))
+    }
+
+    /// Returns the contents of a key file with these keys, followed by the further ones of `others`.
+    pub fn export(&self, others: Option<&Self>) -> Secret {
+        let own = self.keys();
+        let others = others.map(Self::keys).unwrap_or_default();
+        let further = others.iter().filter(|other| own.iter().all(|key| key.name != other.name));
+        let parts = Vec::from_iter(own.iter().chain(further).flat_map(|key| [key.line.as_bytes(), b"\n"]));
+        Secret::new(parts.concat())
     }
 
     /// Replaces the keys of this keyring and all its clones.

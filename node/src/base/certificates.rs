@@ -11,6 +11,7 @@
 //! from `cluster.id`.
 
 mod peer;
+pub(crate) mod renewal;
 mod validity;
 
 use std::{
@@ -29,14 +30,14 @@ use uuid::Uuid;
 
 pub(crate) use self::{
     peer::PeerCertificate,
-    validity::{Validity, ValidityInUse},
+    validity::{Validity, ValidityInUse, now_s},
 };
 use crate::Error;
 
-const CA_CERTIFICATE: &str = "ca.pem";
+pub(crate) const CA_CERTIFICATE: &str = "ca.pem";
 const CA_KEY: &str = "ca.key";
 const CLUSTER: &str = "cluster.id";
-const CERTIFICATE: &str = "member.pem";
+pub(crate) const CERTIFICATE: &str = "member.pem";
 const KEY: &str = "member.key";
 /// The file name of the master key.
 pub(crate) const SECRETS: &str = "secrets.key";

@@ -5,13 +5,24 @@
 //! logged and ignored. It is tried again at every poll, because the obstacle may be the clock or the Raft
 //! group's state. Open connections keep their certificates.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::future::{join, join_all};
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
-use crate::{Error, base::error::one_line};
+use crate::{
+    Error,
+    base::{error::one_line, last_error::LastError},
+};
+
+/// The descriptions of the jobs whose failure makes a restart unsafe.
+pub(crate) const MASTER_KEYS: &str = "master keys";
+pub(crate) const PEER_CERTIFICATES: &str = "peer certificates";
 
 /// Puts checked files into use. It cannot fail, so several jobs can take effect together or not at all.
 pub(crate) type Apply = Box<dyn FnOnce() + Send>;
@@ -21,7 +32,9 @@ pub(crate) type Apply = Box<dyn FnOnce() + Send>;
 #[debug("ReloadJob({what:?}, ..)")]
 pub(crate) struct ReloadJob {
     /// A description for the log.
-    what: &'static str,
+    pub(crate) what: &'static str,
+    /// The reason why the present files are not in use.
+    pub(crate) refusal: LastError,
     files: Vec<PathBuf>,
     interval: Duration,
     prepare: Arc<dyn Fn() -> Result<Apply, Error> + Send + Sync>,
@@ -38,10 +51,15 @@ impl ReloadJob {
     ) -> Self {
         Self {
             what,
+            refusal: LastError::default(),
             files,
             interval,
             prepare: Arc::new(move || prepare().map(|apply| Box::new(apply) as Apply)),
         }
+    }
+
+    pub(crate) fn reads(&self, path: &Path) -> bool {
+        self.files.iter().any(|file| file == path)
     }
 
     /// Reads and checks the files. It blocks.
@@ -49,7 +67,9 @@ impl ReloadJob {
     /// # Errors
     /// Fails if they must not replace the version in use.
     pub(crate) fn prepare(&self) -> Result<Apply, Error> {
-        (self.prepare)()
+        let prepared = (self.prepare)();
+        self.refusal.set(prepared.as_ref().err().map(ToString::to_string));
+        prepared
     }
 
     async fn load(&self) -> anyhow::Result<()> {
@@ -76,7 +96,7 @@ async fn poll(job: &ReloadJob) {
     let mut failure = None;
     loop {
         let now = Some(read(&job.files).await);
-        if now != seen || failure.is_some() {
+        if now != seen || failure.is_some() || job.refusal.get().is_some() {
             let result = job.load().await.err().map(|error| one_line(&error));
             match &result {
                 None if seen.is_some() => tracing::info!(what = job.what, "reloaded changed files"),

@@ -13,7 +13,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Error,
-    base::config::{self, Config},
+    base::{
+        config::{self, Config},
+        last_error::LastError,
+    },
     server::{encryption, identity},
 };
 
@@ -201,7 +204,7 @@ impl KeyPoller {
     }
 
     /// Polls forever. Cancel safe.
-    pub(crate) async fn run(self, handle: Handle) {
+    pub(crate) async fn run(self, handle: Handle, last_error: LastError) {
         let mut seen = Vec::new();
         let mut healthy = true;
         loop {
@@ -211,6 +214,7 @@ impl KeyPoller {
                 tracing::warn!(%error, "failed to poll Barbican for master keys; keeping the current keys");
             }
             healthy = result.is_ok();
+            last_error.set(result.err().map(|error| error.problem));
             sleep(self.interval).await;
         }
     }

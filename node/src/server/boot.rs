@@ -20,17 +20,18 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Error,
     base::{
-        config::{self, Config},
+        config::{self, Config, Fingerprint},
         error::address_error,
+        last_error::Reported,
         reload::{self, ReloadJob},
     },
     listeners::{autoscaler::AutoscalerServer, serve::RestServer},
     server::{
-        alarms::Alarms,
         audit,
-        backup::{Backups, Scheduler},
+        backup::{Backups, ScheduleState, Scheduler},
         barbican::KeyPoller,
         components::Components,
+        conditions::{self, Conditions, Monitor},
         control::{ControlHandler, ControlSocket},
         development,
         diagnostics::{self, Diagnostics},
@@ -59,6 +60,7 @@ pub struct Running {
     pub(crate) traces: Task,
     pub(crate) reload: Task,
     pub(crate) record_keeper: Task,
+    pub(crate) monitor: Task,
 }
 
 impl Running {
@@ -142,6 +144,7 @@ struct Prepared {
     key_poller: Option<KeyPoller>,
     listener: Box<dyn Listener>,
     autoscaler: Option<AutoscalerServer>,
+    reported: Reported,
 }
 
 /// Builds and starts all components.
@@ -154,6 +157,7 @@ pub(crate) async fn boot(
     diagnostics: &Arc<Diagnostics>,
 ) -> Result<Running, Error> {
     let prepared = prepare(&config, &platform).await?;
+    diagnostics.set_settings(fingerprint(&config, &prepared));
     let started = membership::start(&config, &platform).await?;
     model::fault_point!("node::boot::entered");
     let has_just_joined = started.join.as_ref().is_some_and(|join| join.is_new);
@@ -175,7 +179,24 @@ async fn prepare(config: &Config, platform: &Platform) -> Result<Prepared, Error
     let listen = platform.network.listen(&config.api.listen).await;
     let listener = listen.map_err(address_error(&config.api.listen, "api.listen"))?;
     let autoscaler = AutoscalerServer::bind(config, platform, components.autoscaler_tls.take()).await?;
-    Ok(Prepared { identity, policy, components, keyring, key_poller, listener, autoscaler })
+    Ok(Prepared {
+        identity,
+        policy,
+        components,
+        keyring,
+        key_poller,
+        listener,
+        autoscaler,
+        reported: Reported::default(),
+    })
+}
+
+fn fingerprint(config: &Config, prepared: &Prepared) -> Fingerprint {
+    let tokens = match &prepared.identity {
+        api::Identity::Tokens(tokens) => Some(&**tokens),
+        api::Identity::Keystone(_) => None,
+    };
+    Fingerprint::new(&config.layers, &prepared.policy, tokens)
 }
 
 /// Builds the components that need Raft, and starts all of them.
@@ -189,24 +210,38 @@ fn start_tasks(
     let handle = started.member.handle();
     let conductor = build_conductor(config, &handle, platform, &prepared)?;
     let reload_jobs = reload_jobs(config, &prepared, &mut started);
-    let Prepared { identity, policy, components, keyring, key_poller, listener, autoscaler } = prepared;
+    let Prepared { identity, policy, components, keyring, key_poller, listener, autoscaler, reported } =
+        prepared;
     let Components { lookups, registry, key_store, tls, tracer, exporter, .. } = components;
 
-    let local_peer = started.discovery.as_ref().map(discovery::Discovery::local).unwrap_or_default();
-    let alarms = Alarms { keyring: keyring.clone(), discovery: local_peer };
-    let router =
-        PeerRouter::new(handle.clone(), conductor.answers(), Arc::downgrade(diagnostics), alarms.clone());
-    handle.serve(Arc::new(router));
+    let schedule = config.backup.as_ref().map(|schedule| (schedule, ScheduleState::new(schedule)));
+    let sources = conditions::Sources {
+        handle: handle.clone(),
+        keyring: keyring.clone(),
+        discovery: started.discovery.as_ref().map(discovery::Discovery::local).unwrap_or_default(),
+        diagnostics: Arc::downgrade(diagnostics),
+        jobs: reload_jobs.clone(),
+        backups: schedule.as_ref().map(|(_, state)| state.clone()),
+        reported: reported.clone(),
+    };
+    let conditions = Conditions::new(config, sources);
+    let monitor = Monitor::new(config, conditions.clone(), registry.clone())?;
+    handle.serve(Arc::new(PeerRouter::new(
+        conductor.answers(),
+        Arc::downgrade(diagnostics),
+        conditions.clone(),
+    )));
 
     let backups = Backups::new(handle.clone(), config);
-    let insecure = config.peer.tls_dir.is_none();
-    let handler = Arc::new(ControlHandler::new(
+    let handler = ControlHandler::new(
+        config,
         handle.clone(),
-        insecure,
         keyring.clone(),
-        Arc::downgrade(diagnostics),
+        diagnostics,
         backups.clone(),
-    ));
+        conditions.clone(),
+    );
+    let handler = Arc::new(handler);
     let settings = api::Settings {
         keyring: keyring.clone(),
         key_store,
@@ -217,21 +252,25 @@ fn start_tasks(
         ..api_settings(config)
     };
     let app = App::new(handle.clone(), identity, policy, settings);
-    metrics::register(&app, &handle, conductor.metrics(), alarms);
+    metrics::register(&app, &handle, conductor.metrics(), conditions);
     otlp::register_metrics(&app, tracer, exporter.as_ref());
 
     let (fatal, fatal_reason) = watch::channel(None);
     let tasks = Spawner { platform, fatal: fatal.clone() };
-    let traces =
-        tasks.start("trace exporter", |stop| otlp::task(exporter, &handle, &config.member.name, stop));
+    let traces = tasks.start("trace exporter", |stop| {
+        otlp::task(exporter, &handle, &config.member.name, reported.traces, stop)
+    });
     diagnostics.attach(handle.clone(), app.clone(), reload_jobs.clone());
     let service = api::service(app.clone());
     let serve = RestServer::new(listener, service, config.api.clone(), tls, Some(conductor.tunnels()));
     app.add_metrics(serve.metrics());
-    let scheduler = config.backup.as_ref().map(|schedule| Scheduler::new(backups.clone(), schedule, &app));
+    let scheduler = schedule
+        .map(|(schedule, state)| Scheduler::new(backups.clone(), schedule, state, &app))
+        .transpose()?;
     let control_socket = ControlSocket::open(&config.member.data_dir)?;
     let record = registration::record(config, &handle, platform, keyring.is_some());
-    let poll_keys = OptionFuture::from(key_poller.map(|poller| poller.run(handle.clone())));
+    let poll_keys =
+        OptionFuture::from(key_poller.map(|poller| poller.run(handle.clone(), reported.barbican_keys)));
 
     tracing::info!(member = %handle.member(), api = config.api.listen, peer = config.peer.listen, "serving");
     let Started { member, join, discovery, record_keeper, .. } = started;
@@ -250,6 +289,7 @@ fn start_tasks(
         record_keeper: tasks.start("membership record", |stop| record_keeper.run(handle.clone(), stop)),
         registration: tasks
             .start("registration", |stop| registration::run(handle, record, registry, join, stop)),
+        monitor: tasks.start("conditions", |stop| monitor.run(stop)),
         reload: tasks.start("reload", |stop| reload::run(reload_jobs, poll_keys, stop)),
     })
 }
@@ -268,7 +308,7 @@ fn build_conductor(
         ..conductor_settings(config)
     };
     let conductor = Conductor::new(handle.clone(), registry.clone(), settings, platform.rng.clone());
-    let sinks = audit::sinks(&config.audit, &config.member.name, handle.cluster())?;
+    let sinks = audit::sinks(&config.audit, &config.member.name, handle.cluster(), &prepared.reported)?;
     Ok(conductor.with_sinks(sinks))
 }
 

@@ -18,6 +18,7 @@ use crate::{
     base::{
         certificates::PeerCertificate,
         config::{self, Config},
+        last_error::Reported,
     },
     listeners::{autoscaler, tls::Tls},
     server::{
@@ -50,7 +51,7 @@ impl Components {
         let (tracer, exporter) = otlp::tracer(config.tracing.as_ref(), platform)?;
         // These two are built again later: the sinks once the group is known, and the session by a start
         // only.
-        audit::sinks(&config.audit, &config.member.name, Uuid::nil())?;
+        audit::sinks(&config.audit, &config.member.name, Uuid::nil(), &Reported::default())?;
         if let Some(keystone) = &config.keystone {
             identity::session(keystone)?;
         }

@@ -23,7 +23,7 @@ use crate::{
     base::{
         certificates,
         config::{self, Config},
-        reload::ReloadJob,
+        reload::{MASTER_KEYS, ReloadJob},
     },
     server::barbican::{BarbicanKeys, KeyPoller},
 };
@@ -74,7 +74,7 @@ fn in_file(config: &Config) -> Result<Option<Keyring>, Error> {
 /// Returns the job that reloads the keys when their file changes.
 pub(crate) fn reload_job(config: &Config, keyring: Keyring, handle: Handle) -> Option<ReloadJob> {
     let file = file(config)?;
-    Some(ReloadJob::new("master keys", vec![file.clone()], config.secrets.key_reload, move || {
+    Some(ReloadJob::new(MASTER_KEYS, vec![file.clone()], config.secrets.key_reload, move || {
         let new = read_replacement(&file, &handle)?;
         let keyring = keyring.clone();
         let file = file.clone();
@@ -201,7 +201,8 @@ pub(crate) fn require_key(keyring: Option<&Keyring>, encrypted: &str) -> Result<
                  {encrypted}"
             );
             Err(config::Error(format!(
-                "[secrets]: {reason}; copy that key from another member, or from its backup"
+                "[secrets]: {reason}; copy that key from another member, or from its backup. If it is lost, \
+                 see `jeroboam secrets abandon --help`"
             ))
             .into())
         }

@@ -12,21 +12,24 @@ use api::{
 };
 use raft::Handle;
 
-use crate::server::alarms::Alarms;
+use crate::server::conditions::Conditions;
 
-/// Adds the metrics of the process, the disk, the alarms and the conductor to every scrape.
-pub(crate) fn register(app: &App, handle: &Handle, conductor: Arc<conductor::Metrics>, alarms: Alarms) {
+/// Adds the metrics of the process, the disk, the conditions and the conductor to every scrape.
+pub(crate) fn register(
+    app: &App,
+    handle: &Handle,
+    conductor: Arc<conductor::Metrics>,
+    conditions: Conditions,
+) {
     let member = handle.member().0;
     let group = handle.cluster();
     let handle = handle.clone();
     let started_ms = handle.platform().wall.now_ms();
     app.add_metrics(move || operations::encode(member, conductor.counts()));
+    app.add_metrics(move || conditions.encode_metrics());
     app.add_metrics(move || {
         let status = handle.disk();
-        let checked = alarms.check(&handle);
         exposition::encode(move |out| {
-            let raised =
-                checked.iter().map(|(kind, message)| ([("kind", *kind)], u64::from(message.is_some())));
             let build = [("version", env!("CARGO_PKG_VERSION")), ("revision", env!("JEROBOAM_BUILD_COMMIT"))];
             out.gauges(New("build_info"), "The program's version and commit; always 1.", [(build, 1)])?;
             let identity = [("member", member.to_string()), ("group", group.to_string())];
@@ -34,11 +37,6 @@ pub(crate) fn register(app: &App, handle: &Handle, conductor: Arc<conductor::Met
                 New("member_info"),
                 "The IDs of this member and its Raft group; always 1.",
                 [(identity, 1)],
-            )?;
-            out.gauges(
-                New("member_alarm"),
-                "1 while this member lacks the master key, or discovery finds another Raft group.",
-                raised,
             )?;
             process::write(out, started_ms)?;
             disk::write(out, &status)

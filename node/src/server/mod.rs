@@ -8,7 +8,7 @@
 //!   tokens. `registration` then enters the member in the log.
 //! * `encryption` and `barbican` load the master keys, and `identity` builds authentication. `development`
 //!   checks the backend of `--dev`.
-//! * `audit`, `backup`, `metrics` and `alarms` serve the operator unasked. `diagnostics` writes reports and
+//! * `audit`, `backup`, `metrics` and `conditions` serve the operator unasked. `diagnostics` writes reports and
 //!   reloads the configuration.
 //! * [`control`] answers the operator's commands, and [`peer_router`] the other members. They are here, not
 //!   among the listeners, because they answer from the modules above.
@@ -18,12 +18,12 @@
 //! * `shutdown` stops what `boot` started, in reverse order and with a time limit per step; no task outlives
 //!   its runtime.
 
-mod alarms;
 mod audit;
 pub(crate) mod backup;
 pub(crate) mod barbican;
 pub mod boot;
 pub(crate) mod components;
+pub(crate) mod conditions;
 pub mod control;
 mod core_dumps;
 pub(crate) mod development;

@@ -4,11 +4,10 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use model::MemberId;
-use raft::{ByteStream, CallHandler, Handle, Refused};
+use raft::{ByteStream, CallHandler, Refused};
 
 use crate::server::{
-    alarms::Alarms,
-    control,
+    conditions::{self, Conditions},
     diagnostics::{self, Diagnostics},
 };
 
@@ -16,30 +15,27 @@ use crate::server::{
 #[derive(derive_more::Debug)]
 #[debug("PeerRouter(..)")]
 pub struct PeerRouter {
-    handle: Handle,
     conductor: Arc<dyn CallHandler>,
     diagnostics: Weak<Diagnostics>,
-    alarms: Alarms,
+    conditions: Conditions,
 }
 
 impl PeerRouter {
     /// Wraps the conductor's handler.
     pub(crate) fn new(
-        handle: Handle,
         conductor: Arc<dyn CallHandler>,
         diagnostics: Weak<Diagnostics>,
-        alarms: Alarms,
+        conditions: Conditions,
     ) -> Self {
-        Self { handle, conductor, diagnostics, alarms }
+        Self { conductor, diagnostics, conditions }
     }
 }
 
 #[async_trait::async_trait]
 impl CallHandler for PeerRouter {
     async fn call(&self, from: MemberId, method: &str, body: Bytes) -> Result<Bytes, Refused> {
-        if method == control::METHOD {
-            let alarms = self.alarms.check(&self.handle).into_iter().filter_map(|(_, message)| message);
-            return Ok(control::encode_local_status(&self.handle, self.alarms.keyring.as_ref(), alarms));
+        if method == conditions::METHOD {
+            return Ok(self.conditions.encode_status());
         }
         if method == diagnostics::METHOD {
             return diagnostics::respond(&self.diagnostics).await;

@@ -32,6 +32,7 @@ pub(crate) async fn stop(running: Running, limits: config::Stop) {
         discovery,
         reload,
         record_keeper,
+        monitor,
         traces,
         ..
     } = running;
@@ -39,6 +40,7 @@ pub(crate) async fn stop(running: Running, limits: config::Stop) {
     registration.stop(GRACE).await;
     discovery.stop(GRACE).await;
     autoscaler.stop(GRACE).await;
+    monitor.stop(GRACE).await;
     reload.stop(GRACE).await;
     backups.stop(GRACE).await;
     sleep(limits.readiness_delay).await;

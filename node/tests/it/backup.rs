@@ -1,15 +1,24 @@
 //! `jeroboam backup` and scheduled backups.
 
 use std::{
+    collections::BTreeMap,
     fs,
     os::unix::fs::MetadataExt as _,
     path::Path,
+    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use serde_json::Value;
+use testkit::backend::listener::{self, Listener};
 
-use crate::{Member, complaint, get, post, said, send};
+use crate::{
+    Member, complaint, get,
+    group::{BOOTSTRAP, wait_until},
+    member::block_on,
+    post, said, send,
+};
 
 fn json(member: &Member, arguments: &[&str]) -> Value {
     serde_json::from_str(&said(&member.ask(&[arguments, &["--json"]].concat()))).unwrap()
@@ -155,4 +164,61 @@ fn schedule_keeps_the_newest_files_and_reports_them() {
     assert_eq!(member.stop(), Some(0));
     let kept = fs::read_dir(&backups).unwrap().map(|entry| entry.unwrap().path()).max().unwrap();
     assert_eq!(json(&member, &["backup", "verify", kept.to_str().unwrap()])["member"], 1);
+}
+
+type Objects = Arc<Mutex<Option<BTreeMap<String, Bytes>>>>;
+
+/// Starts a bucket, which fails while it has no map.
+fn bucket(objects: Objects) -> Listener {
+    let serve = move |head: http::request::Parts, body: Bytes| {
+        assert!(head.uri.query().unwrap().contains("X-Amz-Credential=access"));
+        let name = head.uri.path().strip_prefix("/bucket/").unwrap().to_owned();
+        let found = objects.lock().unwrap().as_mut().map(|objects| match head.method.as_str() {
+            "PUT" => objects.insert(name, body).is_none(),
+            "DELETE" => objects.remove(&name).is_some(),
+            _ => objects.contains_key(&name),
+        });
+        let mut response = listener::whole("text/plain", Bytes::new());
+        *response.status_mut() = found.map_or(503, |found| if found { 200 } else { 404 }).try_into().unwrap();
+        async { Ok(response) }
+    };
+    block_on(async { Listener::start(([127, 0, 0, 1], 0).into(), serve) }).unwrap()
+}
+
+#[test]
+fn a_bucket_mirrors_the_schedule_and_both_failures_are_conditions() {
+    let directory = tempfile::tempdir().unwrap();
+    let disk = directory.path().join("disk");
+    fs::create_dir(&disk).unwrap();
+    let secret = directory.path().join("secret");
+    fs::write(&secret, "secret").unwrap();
+    let objects = Objects::new(Mutex::new(Some(BTreeMap::new())));
+    let bucket = bucket(objects.clone());
+    let mut member = Member::new(directory.path());
+    member.start(&BOOTSTRAP);
+    member.status_with("warning: no member takes scheduled backups; ");
+    member.stop();
+    member.set("backup.directory", disk.join("backups").to_str().unwrap());
+    member.set("backup.s3_bucket", &format!("{}/bucket", bucket.url()));
+    member.set("backup.s3_secret_key_file", secret.to_str().unwrap());
+    member.start(&["--set=backup.interval=1s", "--set=backup.keep=2", "--set=backup.s3_access_key=access"]);
+    let stored = || objects.lock().unwrap().clone().unwrap();
+    wait_until("there is a copy", || !stored().is_empty());
+    let (oldest, bytes) = stored().pop_first().unwrap();
+    let copy = directory.path().join("copy");
+    fs::write(&copy, bytes).unwrap();
+    said(&crate::run(&["backup", "verify", copy.to_str().unwrap()]));
+    wait_until("the oldest copy is gone", || stored().len() == 2 && !stored().contains_key(&oldest));
+
+    let before = objects.lock().unwrap().take();
+    member.status_with("warning: on member 1, backups are not copied to the bucket: ");
+    *objects.lock().unwrap() = before;
+    wait_until("the copies resume", || !member.status().contains("bucket"));
+
+    fs::rename(&disk, directory.path().join("unmounted")).unwrap();
+    member.status_with("warning: on member 1, the last scheduled backup has failed: ");
+    member.status_with("alarm: the newest scheduled backup is ");
+    assert!(stored().len() >= 2, "no copy goes without a newer one");
+    fs::create_dir(&disk).unwrap();
+    member.status_with(": healthy");
 }

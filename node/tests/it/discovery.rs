@@ -148,6 +148,25 @@ fn a_recovered_peer_does_not_serve_beside_its_former_group() {
 }
 
 #[test]
+fn peers_that_sign_for_themselves_outlast_their_ca() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut peers = peers(directory.path());
+    let shared = directory.path().join("expired");
+    new_ca(&shared);
+    let expired =
+        certificates::CertificateAuthority::with_validity("old", 86_400_000, Duration::from_secs(60))
+            .unwrap();
+    fs::write(shared.join("ca.pem"), expired.certificate_pem()).unwrap();
+    fs::write(shared.join("ca.key"), expired.key().pem()).unwrap();
+    for peer in &mut peers {
+        peer.use_ca(&shared);
+        peer.start();
+    }
+    peers[0].member.status_with("3 of 3 voters up");
+    assert!(!peers[0].member.status_with(": healthy").contains("expire"));
+}
+
+#[test]
 fn peers_whose_clocks_are_a_day_off_form_a_group() {
     let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
     if !Path::new(&library).exists() {

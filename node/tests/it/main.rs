@@ -23,6 +23,7 @@ mod barbican;
 mod bootstrap;
 mod cloud;
 mod compatibility;
+mod conditions;
 mod dev;
 mod diagnostics;
 mod discovery;
@@ -39,6 +40,7 @@ mod node_image;
 mod packaging;
 mod protection;
 mod reload;
+mod renewal;
 mod robustness;
 mod secrets;
 mod setup;
@@ -139,6 +141,9 @@ fn member_serves_stops_and_restarts() {
         token.contains("number 2, valid once and for 60 minutes") && token.contains("--insecure --token "),
         "{token}"
     );
+    let map: serde_json::Value =
+        serde_json::from_str(&said(&member.ask(&["ownership", "map", "--json"]))).unwrap();
+    assert!(map["members"].as_array().unwrap().iter().all(|row| row["member"] == 1), "{map}");
     let refused = member.ask(&["member", "demote", "1"]);
     assert_eq!(refused.status.code(), Some(1));
     assert!(complaint(&refused).contains("last voter"), "{}", complaint(&refused));

@@ -4,7 +4,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
     time::{Duration, Instant},
 };
 
@@ -213,9 +216,10 @@ fn a_request_is_traced_to_the_backend_and_queued_spans_are_sent_at_shutdown() {
 fn an_export_is_retried_after_503_and_given_up_after_400() {
     let directory = tempfile::tempdir().unwrap();
     let collector = Mock::start(|position| Some([503, 400].get(position).copied().unwrap_or(200)));
-    let member = member_with(directory.path(), &[("tracing.otlp_endpoint", &collector.url)]);
+    let mut member = member_with(directory.path(), &[("tracing.otlp_endpoint", &collector.url)]);
     send(&member.address, "GET", "/v1/stats", "");
     wait_for("the failure", || (spans(&member, "export_failed") > 0.0).then_some(()));
+    member.status_with("warning: on member 1, traces are dropped: ");
     send(&member.address, "GET", "/v1/stats", "");
     wait_for("the next export", || (spans(&member, "exported") > 0.0).then_some(()));
     let requests = collector.requests.lock().unwrap();
@@ -234,4 +238,21 @@ fn a_silent_collector_costs_spans_and_no_request() {
         assert_eq!(send(&member.address, "GET", "/v1/stats", "").0, "HTTP/1.1 200 OK");
     }
     assert!(spans(&member, "queue_full") >= 6.0);
+}
+
+#[test]
+fn a_failing_audit_webhook_is_a_condition_until_it_accepts_the_records() {
+    static IS_UP: AtomicBool = AtomicBool::new(false);
+    let directory = tempfile::tempdir().unwrap();
+    let receiver = Mock::start(|_| Some(if IS_UP.load(Ordering::SeqCst) { 200 } else { 503 }));
+    let mut member =
+        member_with(directory.path(), &[("audit.webhook", &format!("{}/?key=private", receiver.url))]);
+    let template = r#"{"name":"t","coe":"swarm","image_id":"local"}"#;
+    wait_for("a template", || {
+        post(&member.address, "/v1/baymodels", template).0.contains("201").then_some(())
+    });
+    let status = member.status_with("warning: on member 1, audit records are not delivered: ");
+    assert!(!status.contains("private"), "{status}");
+    IS_UP.store(true, Ordering::SeqCst);
+    wait_for("the delivery", || (!member.status().contains("audit records")).then_some(()));
 }

@@ -37,5 +37,6 @@ async fn handshake(target: Target) -> io::Result<BoxedIo> {
     let socket = target.network.connect(&target.address).await?;
     let Some(tls) = target.tls else { return Ok(socket) };
     let name = tls::server_name(target.cluster, target.member).map_err(io::Error::other)?;
-    Ok(Box::new(TlsConnector::from(tls.client()).connect(name, socket).await?))
+    let connected = TlsConnector::from(tls.client()).connect(name, socket).await;
+    Ok(Box::new(connected.inspect_err(|error| tls.warn_of_refusal(target.member, error))?))
 }

@@ -5,7 +5,10 @@
 //! client's name is that of the claimed sender. The group id in the name rejects members of other groups,
 //! including the one that this group was recovered from.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::{
+    sync::{Arc, Mutex, PoisonError, RwLock},
+    time::Duration,
+};
 
 use model::MemberId;
 use rustls::{
@@ -14,13 +17,18 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
     server::{ParsedCertificate, WebPkiClientVerifier},
 };
+use tokio::time::Instant;
 use uuid::Uuid;
+
+/// Members redial several times a second, so a failed handshake is logged only this often.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A member's TLS client and server configuration. Clones share it, so replaced certificates take effect
 /// everywhere.
 #[derive(Clone, Debug)]
 pub struct PeerTls {
     configs: Arc<RwLock<Configs>>,
+    last_warning: Arc<Mutex<Option<Instant>>>,
 }
 
 #[derive(Clone, Debug)]
@@ -89,7 +97,20 @@ impl PeerTls {
                 server: Arc::new(server),
                 certificate,
             })),
+            last_warning: Arc::default(),
         })
+    }
+
+    /// Logs why a member's certificate was refused. Otherwise that member would only look unreachable.
+    pub(crate) fn warn_of_refusal(&self, member: MemberId, error: &std::io::Error) {
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+        let Some(cause @ rustls::Error::InvalidCertificate(_)) = cause else { return };
+        let mut last = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+            *last = Some(Instant::now());
+            drop(last);
+            tracing::warn!(%member, %cause, "the TLS handshake with a member has failed");
+        }
     }
 
     /// Builds the configuration from PEM data.

@@ -11,7 +11,8 @@ import { badge, card, notice, relativeTime, table } from './widgets.js';
 /** @import { Summary } from './ownership-map.js' */
 /** @import { Tone } from './widgets.js' */
 /** @typedef {{member: number, name: string, leader: number | null, term: number, applied: number, voters: number[], cluster_version: number,
- *   unready: string | null, alarms: string[]}} Status */
+ *   unready: string | null, conditions: Condition[]}} Status */
+/** @typedef {{severity: 'alarm' | 'warning', problem: string, remedy: string}} Condition */
 
 /** No event reports that a member is down, so the members are polled. */
 const MEMBERS_INTERVAL_MS = 2000;
@@ -42,6 +43,11 @@ function tile(label, value, remark) {
   return h('section', { class: 'card tile', 'aria-label': label }, h('h2', {}, label), h('strong', {}, value), h('div', { class: 'muted' }, remark));
 }
 
+/** @param {Condition} condition */
+function conditionNotice({ severity, problem, remedy }) {
+  return notice(severity === 'alarm' ? 'bad' : 'warn', `${words(severity)}: ${problem}. Remedy: ${remedy}.`);
+}
+
 /** @param {Member} member */
 function stateBadge({ up, draining }) {
   if (!up) return badge('bad', 'Down');
@@ -64,7 +70,7 @@ function view({ status, members, summary }, map) {
     h('div', { class: 'problem stack' },
       tone === 'bad' && notice('bad', `${text}: ${status.name} cannot accept changes, and its data may be outdated.`),
       down.length > 0 && notice('warn', `${count(down.length, 'member')} down: ${down.join(', ')}. Check the service and its network.`),
-      ...status.alarms.map((alarm) => notice('bad', `Alarm: ${alarm}.`))),
+      ...status.conditions.map(conditionNotice)),
     h('div', { class: 'tiles' },
       tile('Quorum', `${up} of ${count(status.voters.length, 'voter')}`, badge(tone, text)),
       tile('Leader', leader?.name ?? 'None', `Term ${status.term}`),

@@ -222,7 +222,8 @@ fn declared(settings: &Settings, driver: &str) -> Option<&'static dyn Capabiliti
     settings.catalog.iter().copied().find(|declared| declared.name() == driver)
 }
 
-fn is_magnum(driver: &str) -> bool {
+/// Whether this is the name of a driver that Magnum has had in its own source.
+pub fn is_magnum(driver: &str) -> bool {
     MAGNUM.iter().any(|magnum| magnum.name == driver)
 }
 

@@ -146,12 +146,17 @@ fn nameservers(fields: &mut Fields) -> Option<String> {
     Some(text)
 }
 
-fn network_driver(fields: &mut Fields, coe: &str) -> Option<String> {
-    let supported: &[&str] = match coe {
+/// Returns the values of `network_driver` that a template of this COE may have.
+pub fn network_drivers(coe: &str) -> &'static [&'static str] {
+    match coe {
         "kubernetes" => &["flannel", "calico", "cilium"],
         "swarm" => &["docker", "flannel"],
         _ => &["docker"],
-    };
+    }
+}
+
+fn network_driver(fields: &mut Fields, coe: &str) -> Option<String> {
+    let supported = network_drivers(coe);
     let given = fields.text("network_driver").some();
     if given.as_deref().is_some_and(|driver| !supported.contains(&driver)) {
         fields.add_error(format!("network_driver must be one of {} for this coe", supported.join(", ")));

@@ -15,3 +15,5 @@ pub(crate) fn declare_fields(fields: &mut crate::rest::decode::Fields) {
 pub(crate) fn read_spec(fields: &mut crate::rest::decode::Fields) -> model::template::TemplateSpec {
     common::read(fields)
 }
+
+pub use common::network_drivers;

@@ -173,7 +173,7 @@ impl Move {
             Choice::Driver => {
                 format!("member {to} can serve it, and {from} lacks its driver or the master key")
             }
-            Choice::Engine => format!("member {to} has its Docker Engine, and {from} does not"),
+            Choice::Engine => format!("member {to} has its Docker Engine or server, and {from} does not"),
         }
     }
 }

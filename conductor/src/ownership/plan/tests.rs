@@ -412,7 +412,7 @@ fn a_cluster_whose_engine_is_missing_gets_an_owner_until_the_engine_is_back() {
     let back = plan(&with_engines(["b", "b", "a"]), &owned, Goal::Bounded).handover;
     assert_eq!(
         back.iter().map(Move::why).collect::<Vec<_>>(),
-        ["member 3 has its Docker Engine, and member 1 does not"]
+        ["member 3 has its Docker Engine or server, and member 1 does not"]
     );
 }
 

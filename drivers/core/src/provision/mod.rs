@@ -54,6 +54,18 @@ pub trait Provisioner: Send + Sync {
         Ok(None)
     }
 
+    /// Returns the names of the existing servers that this member is configured to use. A cluster that names
+    /// one belongs to members that have it.
+    fn servers(&self) -> Vec<&str> {
+        Vec::new()
+    }
+
+    /// Checks that one of the [`servers`](Self::servers) responds and accepts this member's credentials.
+    /// Bound: [`limit::LOOK`](crate::limit::LOOK).
+    async fn check_server(&self, name: &str) -> Result<(), Error> {
+        Err(Error::Refused(format!("there is no server {name:?}")))
+    }
+
     /// Rejects addresses that a member must not connect to. A provisioner whose addresses a tenant can
     /// influence has to implement this. It is called before every connection, so it also covers addresses
     /// that an earlier version has stored.

@@ -243,6 +243,17 @@ impl Objects {
 }
 
 impl Store {
+    /// Checks that the directory is mounted, or that the bucket exists and accepts the key. It writes
+    /// nothing, so it can be repeated often.
+    pub async fn check_access(&self, authorities: Option<&[u8]>) -> Result<(), Error> {
+        match Objects::open(self, authorities)? {
+            Objects::Directory(root) => on_disk("open the directory", move || require_mounted(&root)).await,
+            // The empty name is the bucket's own.
+            Objects::S3(s3) if s3.exists("").await? => Ok(()),
+            Objects::S3(_) => Err(failed("find the bucket", "it does not exist")),
+        }
+    }
+
     /// Writes, reads and deletes a small object. `authorities` are further CAs of an S3 service.
     pub async fn check(&self, authorities: Option<&[u8]>) -> Result<(), Error> {
         let objects = Objects::open(self, authorities)?;

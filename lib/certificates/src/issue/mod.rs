@@ -49,23 +49,38 @@ pub struct Client {
 impl CertificateAuthority {
     /// Generates a key and a certificate for server and client authentication.
     pub fn issue(&self, request: &Request) -> Result<Issued, Error> {
-        self.issue_for(request, self.period_for(request.now_ms, request.valid)?, true)
+        self.issue_for(request, self.period_for(request.now_ms, request.valid)?, true, &Signer::new()?)
     }
 
     /// Like [`Self::issue`], but the holder cannot authenticate as a client.
     pub fn issue_server(&self, request: &Request) -> Result<Issued, Error> {
-        self.issue_for(request, self.period_for(request.now_ms, request.valid)?, false)
+        self.issue_for(request, self.period_for(request.now_ms, request.valid)?, false, &Signer::new()?)
     }
 
     /// Like [`Self::issue`], but valid from 1970 on, for a certificate that is kept. A wrong clock here, on a
     /// peer or at the CA's creation then cannot make it "not valid yet".
     pub fn issue_backdated(&self, request: &Request) -> Result<Issued, Error> {
-        let now_ms = request.now_ms.max(self.period.from_s.saturating_mul(1000));
-        let period = ValidityPeriod { from_s: 0, ..self.period_for(now_ms, request.valid)? };
-        self.issue_for(request, period, true)
+        self.backdated_for(request, &Signer::new()?)
     }
 
-    fn issue_for(&self, request: &Request, period: ValidityPeriod, is_client: bool) -> Result<Issued, Error> {
+    /// Like [`Self::issue_backdated`], for an existing key (PEM), so that a renewal replaces only one file.
+    pub fn renew_backdated(&self, request: &Request, key: &str) -> Result<Issued, Error> {
+        self.backdated_for(request, &Signer::from_pem(key)?)
+    }
+
+    fn backdated_for(&self, request: &Request, key: &Signer) -> Result<Issued, Error> {
+        let now_ms = request.now_ms.max(self.period.from_s.saturating_mul(1000));
+        let period = ValidityPeriod { from_s: 0, ..self.period_for(now_ms, request.valid)? };
+        self.issue_for(request, period, true, key)
+    }
+
+    fn issue_for(
+        &self,
+        request: &Request,
+        period: ValidityPeriod,
+        is_client: bool,
+        key: &Signer,
+    ) -> Result<Issued, Error> {
         let mut params = CertificateParams::default();
         params.subject_alt_names = alt_names(&request.names)?;
         params.distinguished_name = DistinguishedName::new();
@@ -74,7 +89,7 @@ impl CertificateAuthority {
         if is_client {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
         }
-        self.issue_with_new_key(params, period)
+        self.certify_key(params, period, key)
     }
 
     /// Generates a key and a client certificate.
@@ -84,20 +99,20 @@ impl CertificateAuthority {
         params.distinguished_name.push(DnType::OrganizationName, client.organization.as_str());
         params.distinguished_name.push(DnType::CommonName, client.name.as_str());
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        self.issue_with_new_key(params, self.period_for(client.now_ms, client.valid)?)
+        self.certify_key(params, self.period_for(client.now_ms, client.valid)?, &Signer::new()?)
     }
 
-    fn issue_with_new_key(
+    fn certify_key(
         &self,
         mut params: CertificateParams,
         period: ValidityPeriod,
+        key: &Signer,
     ) -> Result<Issued, Error> {
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.use_authority_key_identifier_extension = true;
         period.apply_to(&mut params);
-        let key = Signer::new()?;
-        let certificate_pem = params.signed_by(&key, &self.issuer).map_err(Error::Library)?.pem();
+        let certificate_pem = params.signed_by(key, &self.issuer).map_err(Error::Library)?.pem();
         Ok(Issued { certificate_pem, key: key.private() })
     }
 

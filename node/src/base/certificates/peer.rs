@@ -22,7 +22,10 @@ use super::{
     CA_CERTIFICATE, CERTIFICATE, CLUSTER, KEY, cluster_id, read_certificates, read_key,
     validity::{Validity, ValidityInUse, now_s},
 };
-use crate::{Error, base::reload::ReloadJob};
+use crate::{
+    Error,
+    base::reload::{PEER_CERTIFICATES, ReloadJob},
+};
 
 /// A certificate that matches its key and is signed by a CA in `ca.pem`.
 #[derive(Debug)]
@@ -115,7 +118,7 @@ impl PeerCertificate {
         let files = [CA_CERTIFICATE, CERTIFICATE, KEY, CLUSTER].map(|name| directory.join(name)).to_vec();
         let path = directory.join(CERTIFICATE);
         let in_use = Arc::new(ValidityInUse::new(&path, validity));
-        ReloadJob::new("peer certificates", files, interval, move || {
+        ReloadJob::new(PEER_CERTIFICATES, files, interval, move || {
             let new = Self::load(&directory)?;
             new.require_own(group, member)?;
             in_use.check_replacement(&path, new.validity)?;

@@ -5,11 +5,13 @@
 //! record their origin before they are read into [`Config`], so an error can name the line, variable or flag.
 //!
 //! `layers` merges the sources, `read` validates the values, `show` prints them, and `redact` prepares them
-//! for reports.
+//! for reports. `fingerprint` compares them, and `log_filter` knows the names in `log.filter`.
 
 mod export;
+mod fingerprint;
 mod host;
 mod layers;
+mod log_filter;
 mod read;
 mod redact;
 mod show;
@@ -19,6 +21,7 @@ mod value;
 use std::{path::PathBuf, time::Duration};
 
 pub(crate) use export::export;
+pub(crate) use fingerprint::Fingerprint;
 pub use layers::{Layers, Origin, Sources};
 pub(crate) use redact::redacted;
 pub use show::show;
@@ -66,6 +69,8 @@ pub struct Config {
     pub audit: Audit,
     /// Scheduled backups, if enabled.
     pub backup: Option<Schedule>,
+    /// The intervals of the member's checks of itself.
+    pub conditions: Conditions,
     /// The drivers, and Keystone trusts for their clusters.
     pub drivers: drivers::Settings,
     /// The switches that are on in new clusters unless a label says otherwise.
@@ -282,6 +287,15 @@ pub struct Conductor {
     pub health_timeout: Duration,
 }
 
+/// `[conditions]`
+#[derive(Clone, Copy, Debug)]
+pub struct Conditions {
+    /// The interval for files, directories and the other members.
+    pub interval: Duration,
+    /// The interval for services.
+    pub service_interval: Duration,
+}
+
 /// `[events]`
 #[derive(Clone, Copy, Debug)]
 pub struct Events {
@@ -357,6 +371,8 @@ pub struct Log {
     pub format: Format,
     /// Directives of `tracing_subscriber::EnvFilter`.
     pub filter: String,
+    /// The targets in it that no part of the program logs under.
+    pub unknown_targets: Vec<String>,
     /// The directory for Guru Meditation Reports; `None` for standard error.
     pub report_dir: Option<PathBuf>,
 }
@@ -389,6 +405,32 @@ pub struct Schedule {
     pub interval: Duration,
     /// The number of this member's files that are kept.
     pub keep: usize,
+    /// The bucket that gets a copy of each.
+    pub bucket: Option<BackupBucket>,
+}
+
+/// The bucket of scheduled backups.
+#[derive(Clone, Debug)]
+pub struct BackupBucket {
+    /// Its place and its key.
+    pub bucket: Bucket,
+    /// Additional CA certificates, as PEM.
+    pub authorities: Option<String>,
+}
+
+/// An S3 bucket.
+#[derive(Clone, Debug)]
+pub struct Bucket {
+    /// The URL of the service, with a final slash.
+    pub endpoint: String,
+    /// The bucket's name.
+    pub name: String,
+    /// The region in the signatures.
+    pub region: String,
+    /// The ID of the access key.
+    pub access_key: String,
+    /// Its secret.
+    pub secret_key: openstack_client::Secret,
 }
 
 /// `[tracing]`

@@ -4,6 +4,7 @@ mod api;
 mod attach;
 mod autoscaler;
 mod backup;
+mod bucket;
 mod cloud;
 mod discovery;
 mod keystone;
@@ -25,8 +26,8 @@ use model::version::Coverage;
 use openstack_client::Password;
 
 use super::{
-    Audit, AuditFile, AuditWebhook, Cluster, Conductor, Config, Error, Events, Format, Layers, Log, Member,
-    Peer, Runtime, Secrets, Stop,
+    Audit, AuditFile, AuditWebhook, Cluster, Conditions, Conductor, Config, Error, Events, Format, Layers,
+    Log, Member, Peer, Runtime, Secrets, Stop, log_filter,
     value::{Value, is_address},
 };
 
@@ -60,6 +61,10 @@ pub(super) fn config(layers: &Layers) -> Result<Config, Error> {
         events: read.events()?,
         audit: read.audit()?,
         backup: read.backup()?,
+        conditions: Conditions {
+            interval: read.duration("conditions.interval")?,
+            service_interval: read.duration("conditions.service_interval")?,
+        },
         confine_trusts: read.coverage("keystone.confine_trusts")?,
         snapshot_quota: (
             read.number("drivers.openstack.snapshot_quota_bytes", 1 << 20, i64::MAX)?,
@@ -329,10 +334,14 @@ impl<'a> Reader<'a> {
                 );
             }
         };
-        let filter = self.text("log.filter")?.to_owned();
-        tracing_subscriber::EnvFilter::try_new(&filter)
-            .map_err(|error| self.invalid("log.filter", &error.to_string()))?;
-        Ok(Log { format, filter, report_dir: self.path("log.report_dir")? })
+        let filter = log_filter::read(self.text("log.filter")?)
+            .map_err(|reason| self.invalid("log.filter", &reason))?;
+        Ok(Log {
+            format,
+            filter: filter.directives,
+            unknown_targets: filter.unknown_targets,
+            report_dir: self.path("log.report_dir")?,
+        })
     }
 
     fn host_address(&self, key: &str) -> Result<std::net::IpAddr, Error> {

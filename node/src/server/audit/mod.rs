@@ -12,19 +12,56 @@ use conductor::outbox::{Sink, SinkError};
 use model::event::Event;
 use uuid::Uuid;
 
-use crate::{Error, base::config};
+use crate::{
+    Error,
+    base::{
+        config,
+        last_error::{LastError, Reported},
+    },
+};
 
 /// Creates the configured sinks. `group` is the Raft group's ID.
-pub(crate) fn sinks(config: &config::Audit, member: &str, group: Uuid) -> Result<Vec<Arc<dyn Sink>>, Error> {
+pub(crate) fn sinks(
+    config: &config::Audit,
+    member: &str,
+    group: Uuid,
+    reported: &Reported,
+) -> Result<Vec<Arc<dyn Sink>>, Error> {
     let encoder = RecordEncoder { group, publisher: member.to_owned() };
     let mut sinks: Vec<Arc<dyn Sink>> = Vec::new();
     if let Some(file) = &config.file {
-        sinks.push(Arc::new(file::File::new(file.clone(), encoder.clone())));
+        sinks.push(Watched::wrap(file::File::new(file.clone(), encoder.clone()), &reported.audit_file));
     }
     if let Some(webhook) = &config.webhook {
-        sinks.push(Arc::new(webhook::Webhook::new(webhook.clone(), encoder)?));
+        sinks.push(Watched::wrap(webhook::Webhook::new(webhook.clone(), encoder)?, &reported.audit_webhook));
     }
     Ok(sinks)
+}
+
+/// A sink whose failures become a condition.
+#[derive(Debug)]
+struct Watched<S> {
+    sink: S,
+    error: LastError,
+}
+
+impl<S: Sink + 'static> Watched<S> {
+    fn wrap(sink: S, error: &LastError) -> Arc<dyn Sink> {
+        Arc::new(Self { sink, error: error.clone() })
+    }
+}
+
+#[async_trait::async_trait]
+impl<S: Sink> Sink for Watched<S> {
+    fn name(&self) -> &str {
+        self.sink.name()
+    }
+
+    async fn take(&self, events: &[Event]) -> Result<u64, SinkError> {
+        let taken = self.sink.take(events).await;
+        self.error.set(taken.as_ref().err().map(ToString::to_string));
+        taken
+    }
 }
 
 /// Encodes events as audit records.

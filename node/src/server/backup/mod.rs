@@ -1,14 +1,16 @@
 //! Backups of a running member: on request through the control socket (`stream`) or the API (`http`), or into
-//! a directory at an interval (`schedule`).
+//! a directory at an interval (`schedule`), from where they may be copied to S3 (`bucket`).
 //!
 //! [`raft::backup`] takes the consistent view and restores it. A member writes one backup at a time, on a
 //! blocking thread, so that neither requests nor Raft wait for it.
 
+mod bucket;
 mod file;
 pub(crate) mod http;
 mod metrics;
 pub(crate) mod progress;
 mod schedule;
+mod state;
 pub(crate) mod stream;
 
 use std::{
@@ -27,6 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use file::{Reserve, Target};
 pub(crate) use schedule::Scheduler;
+pub(crate) use state::{BackupAge, ScheduleState};
 
 use crate::base::config::Config;
 

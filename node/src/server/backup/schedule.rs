@@ -3,6 +3,9 @@
 //! Every member with a schedule writes its own files, so there is no leader to lose. The file names are the
 //! only record: a restart neither repeats nor postpones a backup, and members can share a directory, because
 //! each removes only files with its own group and number.
+//!
+//! A bucket mirrors those files. An old copy is deleted only after the bucket has all newer ones, and its
+//! file only after that. While the bucket fails, the directory therefore holds up to twice as many.
 
 use std::{
     fs,
@@ -13,11 +16,14 @@ use std::{
 };
 
 use jiff::{Timestamp, civil::DateTime, tz::Offset};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use super::{Backups, Target, blocking, file::PARTIAL, metrics::Metrics};
-use crate::base::{config::Schedule, error::one_line};
+use super::{Backups, ScheduleState, Target, blocking, bucket::Bucket, file::PARTIAL};
+use crate::base::{
+    config::{self, Schedule},
+    error::one_line,
+};
 
 /// The delay after a failure, unless the interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(300);
@@ -36,17 +42,26 @@ pub(crate) struct Scheduler {
     backups: Backups,
     files: Files,
     interval: Duration,
-    metrics: Metrics,
+    state: ScheduleState,
+    bucket: Option<Bucket>,
 }
 
 impl Scheduler {
     /// Creates the scheduler, and adds its metrics to the member's.
-    pub(crate) fn new(backups: Backups, schedule: &Schedule, app: &api::App) -> Self {
+    ///
+    /// # Errors
+    /// Fails if the bucket's settings cannot be used.
+    pub(crate) fn new(
+        backups: Backups,
+        schedule: &Schedule,
+        state: ScheduleState,
+        app: &api::App,
+    ) -> Result<Self, config::Error> {
         let prefix = format!("jeroboam-{}-{}-", backups.handle.cluster(), backups.handle.member());
-        let metrics = Metrics::default();
-        app.add_metrics(metrics.encoder(schedule.interval));
+        app.add_metrics(state.metrics.encoder(schedule.interval));
         let files = Files { directory: schedule.directory.clone(), prefix, keep: schedule.keep };
-        Self { backups, files, interval: schedule.interval, metrics }
+        let bucket = schedule.bucket.as_ref().map(Bucket::open).transpose()?;
+        Ok(Self { backups, files, interval: schedule.interval, state, bucket })
     }
 
     /// Runs `scheduler`, if there is one, until `stop`.
@@ -57,15 +72,17 @@ impl Scheduler {
     }
 
     async fn repeat(&self) {
-        sleep(self.first_delay().await).await;
+        self.copy_and_wait(self.first_delay().await).await;
         loop {
             self.wait_until_ready().await;
             let began = Instant::now();
-            let delay = match self.save().await {
+            let saved = self.save().await;
+            self.state.save_error.set(saved.as_ref().err().map(one_line));
+            let delay = match saved {
                 Ok(()) => self.interval.saturating_sub(began.elapsed()),
                 Err(error) => {
                     let reason = one_line(&error);
-                    self.metrics.failures.inc();
+                    self.state.metrics.failures.inc();
                     tracing::error!(
                         directory = %self.files.directory.display(),
                         reason,
@@ -74,8 +91,46 @@ impl Scheduler {
                     self.interval.min(RETRY_DELAY)
                 }
             };
-            sleep(delay.max(MIN_PAUSE)).await;
+            self.copy_and_wait(delay.max(MIN_PAUSE)).await;
         }
+    }
+
+    /// Brings the bucket up to date, and returns when the next backup is due.
+    async fn copy_and_wait(&self, delay: Duration) {
+        let due = Instant::now() + delay;
+        while let Some(bucket) = &self.bucket {
+            let error = self.copy(bucket).await.err().map(|error| one_line(&error));
+            self.state.copy_error.set(error.clone());
+            let Some(reason) = error else { break };
+            self.state.metrics.failures.inc();
+            tracing::error!(reason, "failed to copy the scheduled backups to the bucket");
+            if Instant::now() + RETRY_DELAY >= due {
+                break;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+        sleep_until(due).await;
+    }
+
+    async fn copy(&self, bucket: &Bucket) -> anyhow::Result<()> {
+        let files = self.files.clone();
+        // The backup itself reports an unreadable directory.
+        let all = blocking(move || files.list()).await.unwrap_or_default();
+        let (outdated, kept) = all.split_at(all.len().saturating_sub(self.files.keep));
+        for (_, path) in kept.iter().rev() {
+            bucket.copy(path).await?;
+        }
+        let newest_s = self.state.metrics.last_success.get();
+        for (created, path) in outdated {
+            // After the clock has gone back, the newest backup's name is not the last.
+            if created.as_second() == newest_s {
+                bucket.copy(path).await?;
+                continue;
+            }
+            bucket.delete(path).await?;
+            tokio::fs::remove_file(path).await?;
+        }
+        Ok(())
     }
 
     /// Returns the time until the newest file is one interval old. An unreadable directory is reported by the
@@ -85,7 +140,7 @@ impl Scheduler {
         let Some((newest, _)) = blocking(move || files.list()).await.unwrap_or_default().pop() else {
             return Duration::ZERO;
         };
-        self.metrics.last_success.set(newest.as_second());
+        self.state.metrics.last_success.set(newest.as_second());
         let now = timestamp(self.backups.handle.platform().wall.now_ms());
         self.interval.saturating_sub(now.duration_since(newest).try_into().unwrap_or_default())
     }
@@ -114,18 +169,19 @@ impl Scheduler {
         .await?;
         let (summary, target) = started.write(target).await?;
         blocking(move || target.finish()).await?;
-        self.metrics.last_success.set(created.as_second());
-        self.metrics.last_duration.set(began.elapsed().as_secs_f64());
-        self.metrics.last_size.set(summary.bytes);
+        self.state.metrics.last_success.set(created.as_second());
+        self.state.metrics.last_duration.set(began.elapsed().as_secs_f64());
+        self.state.metrics.last_size.set(summary.bytes);
         tracing::info!(
             file = %path.display(),
             index = summary.header.index,
             bytes = summary.bytes,
             "saved a scheduled backup"
         );
-        let files = self.files.clone();
+        let keep = self.files.keep * if self.bucket.is_some() { 2 } else { 1 };
+        let files = Files { keep, ..self.files.clone() };
         if let Err(error) = blocking(move || files.prune(&path)).await {
-            self.metrics.failures.inc();
+            self.state.metrics.failures.inc();
             tracing::error!(reason = one_line(&error), "failed to remove old backups");
         }
         Ok(())

@@ -1,9 +1,13 @@
 //! Handles control requests, each as a call on the Raft handle or a command in the log.
 
-use std::{sync::Weak, time::Duration};
+use std::{
+    path::PathBuf,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use api::{Control, Operator, members};
+use api::{Condition, Control, Operator, members};
 use async_trait::async_trait;
 use model::{Actor, Command, MemberId, Refusal, command::MemberDrain};
 use raft::{Consistency, Handle, Reading};
@@ -13,16 +17,22 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    Finalized, Invitation, Reply, Request, SnapshotTaken, events, keys, operations, ownership,
+    Finalized, Invitation, KeyFile, Reply, Request, SnapshotTaken, events, keys, labels, operations,
+    ownership,
     reencrypt::reencrypt,
     report, template,
     wire::{Digest, Empty},
 };
 use crate::{
-    base::{config::is_dialable, error::one_line},
+    base::{
+        config::{Config, is_dialable},
+        error::one_line,
+    },
     server::{
         backup::{self, Backups},
+        conditions::Conditions,
         diagnostics::{self, Diagnostics},
+        encryption,
     },
 };
 
@@ -33,22 +43,35 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub struct ControlHandler {
     handle: Handle,
+    /// Whether peers connect without TLS.
     insecure: bool,
     keyring: Option<Keyring>,
+    /// The file from which the keys were read at the start.
+    key_file: Option<PathBuf>,
     diagnostics: Weak<Diagnostics>,
     backups: Backups,
+    conditions: Conditions,
 }
 
 impl ControlHandler {
-    /// Creates a handler. `insecure` means that peers connect without TLS; `keyring` holds the master keys.
-    pub(crate) const fn new(
+    /// Creates a handler. `keyring` holds the master keys.
+    pub(crate) fn new(
+        config: &Config,
         handle: Handle,
-        insecure: bool,
         keyring: Option<Keyring>,
-        diagnostics: Weak<Diagnostics>,
+        diagnostics: &Arc<Diagnostics>,
         backups: Backups,
+        conditions: Conditions,
     ) -> Self {
-        Self { handle, insecure, keyring, diagnostics, backups }
+        Self {
+            handle,
+            insecure: config.peer.tls_dir.is_none(),
+            keyring,
+            key_file: encryption::file(config).and_then(|path| std::path::absolute(path).ok()),
+            diagnostics: Arc::downgrade(diagnostics),
+            backups,
+            conditions,
+        }
     }
 
     /// Handles a request from the control socket. Events attribute it to an operator at this member.
@@ -73,7 +96,7 @@ impl ControlHandler {
         let handle = &self.handle;
         let change = members::change_deadline();
         match request {
-            Request::Status { bays } => done(report::report(handle, bays).await?),
+            Request::Status { bays } => done(report::report(handle, &self.conditions, bays).await?),
             Request::Token { valid_ms } => self.invite(Duration::from_millis(valid_ms)).await,
             Request::Template { template } => done(template::spec(handle, template.as_deref()).await?),
             Request::Events(asked) => done(events::page(handle, &asked).await?),
@@ -103,6 +126,11 @@ impl ControlHandler {
             Request::SecretsRotate { unasked } => {
                 done(keys::rotate(handle, operator, self.keyring()?, unasked).await?)
             }
+            Request::SecretsExport => self.export_keys(operator),
+            Request::SecretsAbandon { to, confirmed } => {
+                done(keys::abandon(handle, operator, to, confirmed).await?)
+            }
+            Request::AffectedTemplates => done(labels::affected_templates(handle).await?),
             Request::SecretsReseal { bay } => {
                 done(reencrypt(handle, operator, self.keyring()?, bay.as_deref()).await?)
             }
@@ -153,6 +181,12 @@ impl ControlHandler {
         self.keyring.as_ref().context("this member has no master key; set secrets.key_file")
     }
 
+    fn export_keys(&self, operator: &Operator) -> Result<Reply> {
+        let keys = self.keyring()?.export(None);
+        tracing::warn!(user = operator.actor.user_id, "handing the master keys to a command on this host");
+        done(KeyFile { path: self.key_file.clone(), text: keys.text().unwrap_or_default().to_owned() })
+    }
+
     async fn invite(&self, valid: Duration) -> Result<Reply> {
         let token = self.handle.create_token(valid, deadline()).await?;
         done(Invitation { member: token.member.0, token: token.to_string(), insecure: self.insecure })
@@ -197,6 +231,10 @@ impl Control for ControlHandler {
             self.answer(request, operator).await
         };
         serde_json::to_value(reply)
+    }
+
+    fn conditions(&self) -> Vec<Condition> {
+        self.conditions.last_of_group()
     }
 
     async fn backup(

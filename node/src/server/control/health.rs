@@ -1,6 +1,7 @@
 //! Judges a status report. It is computed by the command, so that it also works on the report of an older
 //! member.
 
+use api::{Condition, Severity};
 use serde::Serialize;
 
 use super::{MemberRow, Report};
@@ -27,12 +28,30 @@ impl Report {
             Health::CannotWrite
         } else if !self.alarms.is_empty() {
             Health::Alarm
-        } else if self.stale_ms.is_some() || self.is_joint() || self.members.iter().any(MemberRow::is_missing)
-        {
+        } else if self.is_degraded() {
             Health::Degraded
         } else {
             Health::Healthy
         }
+    }
+
+    fn is_degraded(&self) -> bool {
+        self.stale_ms.is_some() || self.is_joint() || self.members.iter().any(MemberRow::is_missing)
+    }
+
+    /// Whether the asked member can be restarted without an outage or a loss. Unlike the health, this ignores
+    /// the alarms that a restart does not make worse, because their remedy may need one.
+    pub fn can_restart(&self) -> bool {
+        let is_forbidden = match &self.conditions {
+            Some(conditions) => conditions.iter().any(|condition| condition.forbids_restart(self.asked)),
+            None => !self.alarms.is_empty(),
+        };
+        self.outage().is_none() && !self.is_degraded() && !is_forbidden
+    }
+
+    /// Returns the conditions that are not alarms.
+    pub fn warnings(&self) -> impl Iterator<Item = &Condition> {
+        self.conditions.iter().flatten().filter(|condition| condition.severity == Severity::Warning)
     }
 
     /// Returns the reason why the asked member cannot write, if any.

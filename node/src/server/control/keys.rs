@@ -18,10 +18,10 @@ use raft::Handle;
 use secrets::{Keyring, Wrapped};
 
 use super::{
-    EncryptionStatus, KeyRow, Rotated,
+    Abandoned, EncryptionStatus, KeyRow, Rotated,
     handler::{read, write},
-    report::query_members,
 };
+use crate::server::conditions::query_members;
 
 /// Reports how many data keys each master key wraps, and which members have it.
 pub(super) async fn encryption(handle: &Handle) -> Result<EncryptionStatus> {
@@ -86,6 +86,59 @@ pub(super) async fn rotate(
         last = Some(next);
     }
     Ok(Rotated { from, to, data_keys })
+}
+
+/// Makes `to` the active key in place of one that is lost. The data keys stay as they are, so the lost key
+/// still opens them if it is found.
+pub(super) async fn abandon(
+    handle: &Handle,
+    operator: &Operator,
+    to: String,
+    confirmed: bool,
+) -> Result<Abandoned> {
+    let status = encryption(handle).await?;
+    let active =
+        status.keys.iter().find(|row| row.wraps).context("no secret is stored, so any key can be used")?;
+    if let Some(member) = active.members.first() {
+        bail!(
+            "the key {} is not lost: member {member} has it. Run `jeroboam secrets write-back` on its host, and do not \
+             restart it before that",
+            active.key
+        );
+    }
+    if let Some(member) = status.silent.first() {
+        bail!("member {member} does not respond, and may have the key; start it, or remove it");
+    }
+    if active.key == to {
+        bail!("this file has the active key {to}; give it to every member, and restart them");
+    }
+    let from = active.key.clone();
+    let clusters = wrapped_by(handle, &from).await?;
+    if confirmed {
+        wrap(handle, operator, &from, &to, Vec::new()).await?;
+    }
+    Ok(Abandoned { from, to, total: active.data_keys, clusters })
+}
+
+/// Describes the first clusters whose data keys this master key wraps.
+async fn wrapped_by(handle: &Handle, key: &str) -> Result<Vec<String>> {
+    const LIMIT: usize = 10_000;
+    let mut clusters = Vec::new();
+    let mut last = None;
+    while clusters.len() < LIMIT {
+        let all_secrets = page(handle, last).await?;
+        let Some(next) = all_secrets.last().map(|cluster_secrets| cluster_secrets.cluster) else { break };
+        let reading = read(handle).await?;
+        for stored in all_secrets.iter().filter(|stored| stored.data_key.wrapped_by == key) {
+            let cluster = model::cluster::query::by_id(&*reading.view, stored.cluster)?.unwrap_or_default();
+            clusters.push(format!(
+                "{} ({}) of project {}",
+                stored.cluster, cluster.wanted.name, cluster.project_id
+            ));
+        }
+        last = Some(next);
+    }
+    Ok(clusters)
 }
 
 /// Reads the next batch of cluster secrets.

@@ -13,6 +13,7 @@ mod events;
 mod handler;
 mod health;
 mod keys;
+mod labels;
 mod listen;
 mod operations;
 mod ownership;
@@ -27,11 +28,11 @@ pub(crate) use client::{decode_reply, has_socket, send};
 pub use handler::ControlHandler;
 pub use listen::ControlSocket;
 pub use remote::call_cloud;
-pub use report::{METHOD, encode_local_status};
 pub use wire::{
-    ClusterRow, Digest, Empty, EncryptionStatus, EventPage, EventQuery, EventRow, FailedAttemptRow,
-    Finalized, Invitation, KeyRow, LeftoverRow, MemberRow, OperationRow, Orphans, Pinned, Reencryption,
-    Reply, Report, Request, RolloutRow, Rotated, Scenario, SnapshotTaken, StepRow, Successor, UpgradeStatus,
+    Abandoned, AffectedTemplate, ClusterRow, Digest, Empty, EncryptionStatus, EventPage, EventQuery,
+    EventRow, FailedAttemptRow, Finalized, Invitation, KeyFile, KeyRow, LeftoverRow, MemberRow, OperationRow,
+    Orphans, Pinned, Reencryption, Reply, Report, Request, RolloutRow, Rotated, Scenario, SnapshotTaken,
+    StepRow, Successor, UpgradeStatus,
 };
 
 /// The socket's file name in the data directory.

@@ -6,8 +6,7 @@ use std::{
 };
 
 use anyhow::Result;
-use api::blocked;
-use bytes::Bytes;
+use api::{Condition, RestartScope, Severity, blocked};
 use futures::{StreamExt as _, stream};
 use model::{
     MemberId, View, Visit,
@@ -18,71 +17,23 @@ use model::{
     record,
 };
 use raft::{Consistency, Handle, Reading, Unready};
-use secrets::Keyring;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::{ClusterRow, MemberRow, Report, UpgradeStatus};
+use crate::server::conditions::{
+    Conditions, Statuses, group,
+    kind::{self, Refine as _},
+    query_members,
+};
 
-/// The timeout of each read and of each status RPC.
+/// The timeout of each read and of each probe.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// The maximum number of concurrent status RPCs.
+/// The maximum number of concurrent probes.
 const MAX_CONCURRENT: usize = 16;
 
-/// The peer RPC that returns a member's own status; handled by [`encode_local_status`].
-pub const METHOD: &str = "node.view";
-
-/// A member's own status. Other releases may omit fields.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct LocalStatus {
-    role: String,
-    applied: u64,
-    /// The names of its master keys.
-    #[serde(default)]
-    pub(super) keys: Vec<String>,
-    /// Its wall clock in Unix milliseconds; 0 if not reported.
-    #[serde(default)]
-    now_ms: u64,
-    /// Why it cannot serve requests.
-    unready: Option<String>,
-    /// The alarms that it knows of. Another member may not have heard of them.
-    #[serde(default)]
-    alarms: Vec<String>,
-    /// Its clock's offset from the caller's; positive if it is ahead.
-    #[serde(skip)]
-    ahead_ms: Option<i64>,
-}
-
-/// Encodes the response to [`METHOD`]. `further` are the alarms that Raft does not know.
-pub fn encode_local_status(
-    handle: &Handle,
-    keyring: Option<&Keyring>,
-    further: impl Iterator<Item = String>,
-) -> Bytes {
-    let status = handle.status();
-    let keys = keyring.map(Keyring::names).unwrap_or_default();
-    let now_ms = handle.platform().wall.now_ms();
-    let unready = status.unready.map(|reason| reason.as_str().to_owned());
-    let mut alarms = status.alarms();
-    alarms.extend(further);
-    if handle.disk().low && status.learners.contains_key(&status.member) {
-        alarms.push(format!("the disk of learner {} is nearly full", status.member));
-    }
-    let own = LocalStatus {
-        role: status.role.as_str().to_owned(),
-        applied: status.applied,
-        keys,
-        now_ms,
-        unready,
-        alarms,
-        ahead_ms: None,
-    };
-    serde_json::to_vec(&own).map(Bytes::from).unwrap_or_default()
-}
-
 /// Reports the Raft group as this member sees it, with the first `bays` clusters.
-pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report> {
+pub(super) async fn report(handle: &Handle, conditions: &Conditions, bays: u32) -> Result<Report> {
     let (reading, stale_ms) = read_with_age(handle).await?;
     // The read may have waited for an election.
     let status = handle.status();
@@ -91,10 +42,11 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report> {
     let rows = raft::platform::blocking(|| cluster_rows(view, bays as usize))?;
     let upgrade = Some(upgrade(handle, view)?);
     let statuses = query_members(handle, &status).await;
-    let alarms: BTreeSet<String> =
-        statuses.values().flatten().flat_map(|own| own.alarms.clone()).chain(status.alarms()).collect();
     let members = member_rows(&status, &statuses, records, &rows.owned);
-    let alarms = alarms.into_iter().chain(other_groups(handle, &members).await).collect();
+    let master_keys = conditions.master_keys();
+    let conditions = [other_groups(handle, &members).await, conditions.of_group(&statuses)].concat();
+    let alarms = conditions.iter().filter(|condition| condition.severity == Severity::Alarm);
+    let alarms = alarms.map(ToString::to_string).collect();
     Ok(Report {
         cluster: status.cluster.to_string(),
         asked: status.member.0,
@@ -115,6 +67,9 @@ pub(super) async fn report(handle: &Handle, bays: u32) -> Result<Report> {
             .filter(|reason| stale_ms.is_some() || *reason != Unready::Electing)
             .map(|reason| reason.as_str().to_owned()),
         alarms,
+        conditions: Some(conditions),
+        newest_backup_s: group::newest_backup_s(&statuses),
+        master_keys,
         voter_sets: status.voter_sets.iter().map(|set| set.iter().map(|voter| voter.0).collect()).collect(),
     })
 }
@@ -132,7 +87,7 @@ async fn read_with_age(handle: &Handle) -> Result<(Reading, Option<u64>), raft::
 /// Joins what Raft, the members themselves and their records say about each member.
 fn member_rows(
     status: &raft::Status,
-    statuses: &BTreeMap<MemberId, Option<LocalStatus>>,
+    statuses: &Statuses,
     records: Vec<Member>,
     owned: &BTreeMap<MemberId, u64>,
 ) -> Vec<MemberRow> {
@@ -180,7 +135,7 @@ fn member_rows(
 }
 
 /// Returns an alarm for each unreachable member whose address serves another Raft group.
-async fn other_groups(handle: &Handle, members: &[MemberRow]) -> Vec<String> {
+async fn other_groups(handle: &Handle, members: &[MemberRow]) -> Vec<Condition> {
     let mut probes = Vec::new();
     let deadline = Instant::now() + STATUS_TIMEOUT;
     for MemberRow { number, peer_address, reachable, .. } in members {
@@ -189,10 +144,9 @@ async fn other_groups(handle: &Handle, members: &[MemberRow]) -> Vec<String> {
         }
         probes.push(async move {
             let group = handle.other_group_at(peer_address, deadline).await?;
-            Some(format!(
-                "another Raft group, {group}, runs at the address of member {number}; stop and empty the \
-                 outdated members"
-            ))
+            let problem = format!("another Raft group, {group}, runs at the address of member {number}");
+            let alarm = kind::OTHER_GROUP.alarm(problem, "stop and empty the outdated members");
+            Some(alarm.forbidding(RestartScope::Group))
         });
     }
     stream::iter(probes).buffered(MAX_CONCURRENT).collect::<Vec<_>>().await.into_iter().flatten().collect()
@@ -202,32 +156,6 @@ fn upgrade(handle: &Handle, view: &dyn View) -> Result<UpgradeStatus> {
     let raft::Upgrade { cluster_version, outdated } = handle.upgrade(view)?;
     let outdated_members = outdated.into_iter().map(|member| member.0).collect();
     Ok(UpgradeStatus { cluster_version, supported_version: model::VERSION, outdated_members })
-}
-
-/// Queries every member's status; `None` for a member that did not respond in time.
-pub(super) async fn query_members(
-    handle: &Handle,
-    status: &raft::Status,
-) -> BTreeMap<MemberId, Option<LocalStatus>> {
-    let all: Vec<MemberId> = status.voters.keys().chain(status.learners.keys()).copied().collect();
-    stream::iter(all)
-        .map(|member| async move {
-            let wall = &handle.platform().wall;
-            let asked_ms = wall.now_ms();
-            let response =
-                handle.call(member, METHOD, Bytes::new(), Instant::now() + STATUS_TIMEOUT).await.ok();
-            let own = response.and_then(|bytes| serde_json::from_slice::<LocalStatus>(&bytes).ok());
-            let here_ms = asked_ms.midpoint(wall.now_ms());
-            (member, own.map(|own| LocalStatus { ahead_ms: ahead(own.now_ms, here_ms), ..own }))
-        })
-        .buffer_unordered(MAX_CONCURRENT)
-        .collect()
-        .await
-}
-
-fn ahead(there_ms: u64, here_ms: u64) -> Option<i64> {
-    let there_ms = i64::try_from(there_ms).ok().filter(|there_ms| *there_ms != 0)?;
-    Some(there_ms.saturating_sub(i64::try_from(here_ms).ok()?))
 }
 
 struct ClusterRows {

@@ -148,6 +148,17 @@ pub enum Request {
         /// Skip the check that all members have the key.
         unasked: bool,
     },
+    /// Return this member's master keys: [`KeyFile`].
+    SecretsExport,
+    /// Give up the active master key, which no member has: [`Abandoned`].
+    SecretsAbandon {
+        /// The name of the key that takes its place.
+        to: String,
+        /// `false` only reports what would be lost.
+        confirmed: bool,
+    },
+    /// List the templates with a label that has become reserved: [`AffectedTemplate`]s.
+    AffectedTemplates,
     /// Give clusters new data keys: [`Reencryption`].
     SecretsReseal {
         /// A cluster's name or ID; `None` for all.
@@ -193,6 +204,8 @@ impl Request {
             Self::Snapshot
                 | Self::Digest
                 | Self::Reload
+                | Self::SecretsExport
+                | Self::SecretsAbandon { .. }
                 | Self::SecretsRotate { .. }
                 | Self::SecretsReseal { .. }
         )
@@ -337,6 +350,14 @@ pub struct Report {
     /// The active alarms, in words.
     #[serde(default)]
     pub alarms: Vec<String>,
+    /// The conditions of all members that respond, the most urgent first. They include the alarms. `None`
+    /// from members up to 0.3.0.
+    pub conditions: Option<Vec<api::Condition>>,
+    /// The age of the newest scheduled backup of those members, in seconds.
+    pub newest_backup_s: Option<u64>,
+    /// The names of the master keys that the asked member has in memory.
+    #[serde(default)]
+    pub master_keys: Vec<String>,
     /// The sets of voters of which each needs a majority: two in a joint configuration. Empty from older
     /// releases.
     #[serde(default)]
@@ -566,6 +587,44 @@ pub struct KeyRow {
     pub wraps: bool,
     /// The members that have it.
     pub members: Vec<u64>,
+}
+
+/// A member's master keys.
+#[derive(Clone, Serialize, Deserialize, derive_more::Debug)]
+#[debug("KeyFile({path:?}, ..)")]
+pub struct KeyFile {
+    /// The file that it has read them from; `None` for Barbican.
+    pub path: Option<std::path::PathBuf>,
+    /// The contents of a file with these keys.
+    pub text: String,
+}
+
+/// The result of giving up a master key.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Abandoned {
+    /// The lost key.
+    pub from: String,
+    /// The new key.
+    pub to: String,
+    /// The number of clusters whose secrets only the lost key opens.
+    pub total: u64,
+    /// The first of them, each with its ID, name and project.
+    pub clusters: Vec<String>,
+}
+
+/// A template with a label whose name was the user's own in an earlier release.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct AffectedTemplate {
+    /// Its ID.
+    pub id: String,
+    /// Its name.
+    pub name: String,
+    /// Its project.
+    pub project: String,
+    /// The label's name.
+    pub label: String,
+    /// Whether new clusters refuse the value, if their driver honours the label.
+    pub is_invalid: bool,
 }
 
 /// The result of a master key rotation.

@@ -14,7 +14,10 @@ mod process;
 mod reload;
 mod report;
 
-use std::sync::{Arc, Weak};
+use std::{
+    path::PathBuf,
+    sync::{Arc, Weak},
+};
 
 use api::App;
 use raft::Handle;
@@ -22,12 +25,15 @@ use serde_json::Value;
 use tokio::{runtime, sync::SetOnce, time::Instant};
 
 pub(crate) use collect::{Collected, METHOD, collect, respond};
-pub(crate) use reload::{Reloaded, limits};
+pub(crate) use reload::{Reloaded, is_reloadable, limits};
 pub(crate) use report::Report;
 
 use crate::{
     Error,
-    base::{config::Config, reload::ReloadJob},
+    base::{
+        config::{Config, Fingerprint},
+        reload::ReloadJob,
+    },
     server::telemetry::LogFilter,
 };
 
@@ -67,6 +73,29 @@ impl Diagnostics {
         if self.member.set(StartedMember { handle, app, jobs }).is_err() {
             tracing::error!("a second member was started in this process; diagnostics stay with the first");
         }
+    }
+
+    /// Returns the digests of the settings in effect.
+    pub(crate) fn settings(&self) -> Fingerprint {
+        self.reloader.settings()
+    }
+
+    /// Records the digests of the settings that the member starts with.
+    pub(crate) fn set_settings(&self, settings: Fingerprint) {
+        self.reloader.set_settings(settings);
+    }
+
+    /// Returns the files that the configuration in effect names.
+    pub(crate) fn files(&self) -> Vec<PathBuf> {
+        self.reloader.files()
+    }
+
+    /// Returns the digests of the settings that the next start would use.
+    ///
+    /// # Errors
+    /// Fails if that start would.
+    pub(crate) async fn rehearse(&self) -> Result<Fingerprint, Error> {
+        self.reloader.rehearse(&self.member.wait().await.handle).await
     }
 
     /// Builds the report. It has the sections of oslo.reports in their order, followed by ours.

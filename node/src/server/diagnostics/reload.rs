@@ -19,7 +19,7 @@ use tokio::{task::spawn_blocking, time::timeout};
 use crate::{
     Error,
     base::{
-        config::{self, Config, Layers, Sources},
+        config::{self, Config, Fingerprint, Layers, Sources},
         reload::{Apply, ReloadJob},
     },
     server::{
@@ -80,6 +80,8 @@ pub(super) struct Reloader {
 struct State {
     /// The values in effect.
     layers: Layers,
+    /// Their digests; empty until the member has started.
+    settings: Fingerprint,
     report_dir: Option<PathBuf>,
     /// The outcome of the last reload, for the report.
     last: Value,
@@ -91,12 +93,14 @@ struct Prepared {
     policy: Policy,
     /// `None` on a member that uses Keystone.
     tokens: Option<Tokens>,
+    settings: Fingerprint,
 }
 
 impl Reloader {
     pub(super) fn new(config: &Config, log_filter: LogFilter) -> Self {
         let state = State {
             layers: config.layers.clone(),
+            settings: Fingerprint::default(),
             report_dir: config.log.report_dir.clone(),
             last: "none since the start".into(),
         };
@@ -121,6 +125,24 @@ impl Reloader {
 
     pub(super) fn report_dir(&self) -> Option<PathBuf> {
         self.state().report_dir.clone()
+    }
+
+    pub(super) fn settings(&self) -> Fingerprint {
+        self.state().settings.clone()
+    }
+
+    pub(super) fn set_settings(&self, settings: Fingerprint) {
+        self.state().settings = settings;
+    }
+
+    pub(super) fn files(&self) -> Vec<PathBuf> {
+        self.state().layers.files()
+    }
+
+    /// Reads and checks everything that the next start would, and applies nothing.
+    pub(super) async fn rehearse(&self, handle: &Handle) -> Result<Fingerprint, Error> {
+        let (prepared, _) = self.read(handle.clone(), Vec::new()).await?;
+        Ok(prepared.settings)
     }
 
     pub(super) async fn reload(
@@ -193,7 +215,7 @@ impl Reloader {
 
     fn apply(
         &self,
-        Prepared { config, policy, tokens }: Prepared,
+        Prepared { config, policy, tokens, settings }: Prepared,
         files: Vec<Apply>,
         app: &App,
     ) -> Result<Reloaded, Error> {
@@ -201,6 +223,9 @@ impl Reloader {
         self.log_filter.set(&config.log.filter)?;
         let mut warnings: Vec<String> =
             policy.warnings().iter().map(|warning| format!("api.policy: {warning}")).collect();
+        warnings.extend(
+            config.log.unknown_targets.iter().map(|target| format!("log.filter: {target} is no target")),
+        );
         if tokens.as_ref().is_some_and(Tokens::is_empty) {
             warnings.push("api.tokens: no token is valid now".to_owned());
         }
@@ -210,6 +235,7 @@ impl Reloader {
         app.reload(policy, tokens, limits(&config));
         let mut state = self.state();
         let (applied, restart_required) = state.layers.adopt(&config.layers, is_reloadable);
+        state.settings.adopt(settings, is_reloadable);
         state.report_dir = config.log.report_dir;
         Ok(Reloaded { applied, restart_required, warnings })
     }
@@ -219,7 +245,8 @@ impl Reloader {
     }
 }
 
-fn is_reloadable(key: &str) -> bool {
+/// Whether a reload applies a change of this key.
+pub(crate) fn is_reloadable(key: &str) -> bool {
     RELOADABLE.contains(&key) || key.starts_with("quota.")
 }
 
@@ -242,7 +269,8 @@ fn prepare(sources: &Sources, uses_keystone: bool) -> Result<Prepared, Error> {
     }
     let policy = identity::rules(config.api.policy.as_deref())?;
     let tokens = if uses_keystone { None } else { Some(identity::tokens(&config.api)?) };
-    Ok(Prepared { config, policy, tokens })
+    let settings = Fingerprint::new(&config.layers, &policy, tokens.as_ref());
+    Ok(Prepared { config, policy, tokens, settings })
 }
 
 /// Returns the API's settings that a reload can change.

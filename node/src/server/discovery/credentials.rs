@@ -1,9 +1,9 @@
 //! Certificates that a member signs for itself with the shared peer CA.
 //!
 //! A member's ID is not known before it joins, so its certificate cannot be issued in advance. The
-//! certificates exist only in memory. They last as long as the CA, because a shorter life would protect
-//! nothing while every member has the CA's key. They are valid from 1970 on, so a member whose clock is wrong
-//! signs the same certificate as any other.
+//! certificates exist only in memory. They last a hundred years, even beyond the CA's own expiry, because a
+//! shorter life would protect nothing while every member has the CA's key. They are valid from 1970 on, so a
+//! member whose clock is wrong signs the same certificate as any other.
 
 use std::{
     path::{Path, PathBuf},
@@ -27,7 +27,6 @@ use crate::{
 /// The name in every certificate of the discovery port. It is no member's name, so the Raft port rejects it.
 pub(super) const DISCOVERY_NAME: &str = "discovery.jeroboam.invalid";
 
-/// The CA caps this at its own expiry.
 const VALID: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
 
 /// The TLS configurations of the discovery port and the Raft port.
@@ -75,7 +74,7 @@ impl Credentials {
 /// Checks that the CA in `directory` can sign certificates.
 ///
 /// # Errors
-/// Fails if a file is missing, the key is not that of the first certificate, or the CA has expired.
+/// Fails if a file is missing, or the key is not that of the first certificate.
 pub(crate) fn check(directory: &Path) -> Result<(), Error> {
     sign(directory, DISCOVERY_NAME).map(drop)
 }
@@ -83,7 +82,7 @@ pub(crate) fn check(directory: &Path) -> Result<(), Error> {
 fn sign(directory: &Path, name: &str) -> Result<PeerTls, Error> {
     let failed =
         |error: &dyn std::fmt::Display| Error::Certificates(format!("{}: {error}", directory.display()));
-    let ca = load_ca(directory)?;
+    let ca = load_ca(directory)?.ignoring_expiry();
     let request = Request {
         name: name.to_owned(),
         names: vec![name.to_owned()],

@@ -8,7 +8,7 @@ use raft::{Consistency, Error, Handle, JoinToken};
 use tokio::time::Instant;
 
 use super::wire::Applicant;
-use crate::server::control;
+use crate::server::conditions;
 
 /// The time limit for one invitation.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(15);
@@ -42,7 +42,7 @@ pub(super) async fn invite(handle: &Handle, applicant: &Applicant) -> Result<Joi
             return Err(Error::NotNow(format!("member {member} has joined at {address} meanwhile")));
         }
         // Two hosts with the same `peer.advertise` must not evict each other.
-        let probe = handle.call(member, control::METHOD, Bytes::new(), Instant::now() + PROBE_TIMEOUT);
+        let probe = handle.call(member, conditions::METHOD, Bytes::new(), Instant::now() + PROBE_TIMEOUT);
         if member == handle.member() || probe.await.is_ok() {
             return Err(Error::Refused(format!(
                 "member {member} is running at {address}; each member needs its own peer.advertise"

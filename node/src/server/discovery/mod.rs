@@ -43,7 +43,10 @@ use self::credentials::Credentials;
 pub(crate) use self::search::Found;
 use crate::{
     Error,
-    base::{config, reload::ReloadJob},
+    base::{
+        config,
+        reload::{PEER_CERTIFICATES, ReloadJob},
+    },
 };
 
 /// The poll interval of the first member's wait for a second voter.
@@ -119,7 +122,9 @@ impl Discovery {
     /// Returns the job that signs new certificates when the CA's files change.
     pub(crate) fn reload_job(&self, interval: Duration) -> ReloadJob {
         let local = Arc::clone(&self.local);
-        ReloadJob::new("peer CA", local.credentials.files(), interval, move || local.credentials.renew())
+        ReloadJob::new(PEER_CERTIFICATES, local.credentials.files(), interval, move || {
+            local.credentials.renew()
+        })
     }
 }
 

@@ -37,10 +37,7 @@ fn find(own: Uuid, answers: &[Answer<'_>]) -> Option<OtherGroups> {
     }
     let has_majority = processes.values().map(BTreeSet::len).max()? * 2 > answers.len();
     let names = names.join(", ");
-    Some(OtherGroups {
-        alarm: format!("not all peers are in Raft group {own}: {names}; empty the outdated data directories"),
-        has_majority,
-    })
+    Some(OtherGroups { alarm: format!("not all peers are in Raft group {own}: {names}"), has_majority })
 }
 
 impl LocalPeer {

@@ -23,6 +23,7 @@ use traces::{Batch, Environment, Queue, Tracer};
 use crate::base::{
     config::{Error, Tracing},
     error::one_line,
+    last_error::LastError,
 };
 
 /// The pause between exports while the queue is short.
@@ -105,6 +106,7 @@ pub(crate) fn task(
     exporter: Option<Exporter>,
     handle: &Handle,
     name: &str,
+    last_error: LastError,
     stop: CancellationToken,
 ) -> impl Future<Output = ()> + use<> {
     let resource = [
@@ -117,7 +119,7 @@ pub(crate) fn task(
         let Some(mut exporter) = exporter else { return };
         loop {
             let stopped = stop.run_until_cancelled(sleep(INTERVAL)).await.is_none();
-            exporter.drain(&resource, &stop).await;
+            exporter.drain(&resource, &last_error, &stop).await;
             if stopped {
                 return;
             }
@@ -146,12 +148,13 @@ struct Failure {
 }
 
 impl Exporter {
-    async fn drain(&mut self, resource: &[(&str, String)], stop: &CancellationToken) {
+    async fn drain(&mut self, resource: &[(&str, String)], last_error: &LastError, stop: &CancellationToken) {
         while let Some(batch) = self.queue.take(resource) {
             let outcome = self.export(&batch, stop).await;
             let failed = outcome.as_ref().map_or(batch.spans, |rejected| *rejected);
             self.counts.exported.fetch_add(batch.spans - failed, Ordering::Relaxed);
             self.counts.failed.fetch_add(failed, Ordering::Relaxed);
+            last_error.set(outcome.as_ref().err().map(one_line));
             let was_failing = std::mem::replace(&mut self.failing, failed > 0);
             match outcome {
                 Ok(0) if was_failing => tracing::info!("the collector accepts spans again"),

@@ -18,6 +18,7 @@ mod events;
 #[cfg(feature = "faults")]
 mod fault;
 mod import;
+mod lost_key;
 mod man;
 mod member;
 mod member_flags;

@@ -1,6 +1,9 @@
 //! `jeroboam pki`
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::Subcommand;
 use input::duration;
@@ -9,12 +12,19 @@ use jeroboam_client::{
     table::{print, table, text},
 };
 use model::MemberId;
+use raft::platform::{OsWallClock, WallClock as _};
 use serde::Serialize;
 use serde_json::json;
 use uuid::Uuid;
 use x509_parser::{pem::parse_x509_pem, prelude::GeneralName};
 
-use crate::{Error, base::certificates};
+use crate::{
+    Error,
+    base::certificates::{
+        self, Validity,
+        renewal::{self, Outcome, Policy},
+    },
+};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Pki {
@@ -41,6 +51,25 @@ pub(super) enum Pki {
         /// The Raft group's ID, if it has changed since `pki init` (after `jeroboam recover`)
         #[arg(long, value_name = "UUID")]
         cluster: Option<Uuid>,
+    },
+    /// Renew the certificates in a CA's directory that have used half of their lifetime, and the CA if it would
+    /// end before a new certificate
+    ///
+    /// In the directory of `jeroboam setup`, this also renews the API's certificate and its CA. All keys of
+    /// members and CAs stay, so the members can get their files in any order, and need no restart.
+    Renew {
+        /// The CA's directory
+        #[arg(long, default_value = "pki", value_name = "DIR")]
+        dir: PathBuf,
+        /// How long renewed certificates are valid
+        #[arg(long, default_value = "825d", value_parser = parse_duration, value_name = "DURATION")]
+        valid: Duration,
+        /// How long a renewed CA is valid
+        #[arg(long, default_value = "3650d", value_parser = parse_duration, value_name = "DURATION")]
+        ca_valid: Duration,
+        /// Renew all certificates and CAs, even if that shortens them
+        #[arg(long)]
+        force: bool,
     },
     /// Create only a master key for encrypting secrets (`init` also creates one). All members need the same
     /// key
@@ -72,6 +101,7 @@ impl Pki {
                 )?)
             }
             Self::Member { numbers, dir, names, valid, cluster } => {
+                warn_if_shortened(dir, *valid);
                 let mut issued = Vec::new();
                 for number in numbers {
                     let spec = certificates::Spec {
@@ -88,6 +118,10 @@ impl Pki {
                     issued.push(json!({"member": number, "directory": directory}));
                 }
                 Ok(output.print(&issued, "")?)
+            }
+            Self::Renew { dir, valid, ca_valid, force } => {
+                let now_ms = OsWallClock.now_ms();
+                renew(dir, Policy { now_ms, valid: *valid, ca_valid: *ca_valid, force: *force }, output)
             }
             Self::Key { file } => {
                 certificates::create_master_key(file)?;
@@ -124,6 +158,34 @@ impl Pki {
             }
         }
     }
+}
+
+fn warn_if_shortened(dir: &Path, valid: Duration) {
+    let ca = certificates::read_certificates(&dir.join(certificates::CA_CERTIFICATE));
+    let Some(ca) = ca.ok().as_deref().and_then(Validity::of) else { return };
+    let now_s = certificates::now_s();
+    if ca.until_s < now_s.saturating_add_unsigned(valid.as_secs()) {
+        jeroboam_client::note!(
+            "jeroboam: warning: no certificate outlasts the CA, which {}; `jeroboam pki renew` extends it",
+            ca.describe(now_s)
+        );
+    }
+}
+
+fn renew(dir: &Path, policy: Policy, output: Output) -> Result<(), Error> {
+    if policy.valid.is_zero() || policy.ca_valid < policy.valid {
+        let reason = "--valid must be more than zero, and at most --ca-valid";
+        return Err(jeroboam_client::Error::Usage(reason.to_owned()).into());
+    }
+    let outcomes = renewal::renew(dir, policy)?;
+    let mut rows = table(&["FILE", "RENEWED", "EXPIRES"]);
+    let mut notes = String::new();
+    for Outcome { file, renewed, expires, note, .. } in &outcomes {
+        let renewed = if *renewed { "yes" } else { "no" };
+        rows.add_row([&file.display().to_string(), renewed, &expires.to_string()]);
+        notes.extend(note.iter().map(|note| format!("{}: {note}\n", file.display())));
+    }
+    Ok(output.print(&outcomes, &(text(&rows) + &notes))?)
 }
 
 fn member_directories(dir: &PathBuf) -> Vec<PathBuf> {

@@ -10,7 +10,7 @@ use jeroboam_client::{
 use secrets::{Keyring, Secret};
 use serde_json::json;
 
-use super::Common;
+use super::{Common, lost_key};
 use crate::{
     Error,
     base::config::{self, Config},
@@ -38,6 +38,26 @@ pub(super) enum Secrets {
         /// The cluster's name or ID [default: all clusters]
         #[arg(value_name = "CLUSTER")]
         bay: Option<String>,
+    },
+    /// Write the master keys of the running local member to their file, after that was deleted or damaged
+    ///
+    /// Other keys in the file stay. A file that cannot be read is kept as FILE.damaged.
+    WriteBack {
+        /// Write them to this file instead
+        #[arg(value_name = "FILE")]
+        file: Option<PathBuf>,
+    },
+    /// Give up a master key that is lost for good, and activate a new one
+    ///
+    /// Start the members without a key first. This lists the clusters whose secrets stay unreadable, and
+    /// changes nothing without --yes. It is refused while a member has the key or does not respond.
+    Abandon {
+        /// The file with the new key, from `jeroboam pki key FILE`
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+        /// Accept the loss
+        #[arg(long)]
+        yes: bool,
     },
     /// Store a new master key in Barbican (secrets.barbican); needs no running member
     Store {
@@ -78,6 +98,8 @@ impl Secrets {
                     Err(Error::Refused(format!("clusters that could not be re-encrypted: {}", kept.len())))
                 }
             }
+            Self::WriteBack { file } => lost_key::write_back(common, file.as_deref(), output),
+            Self::Abandon { file, yes } => lost_key::abandon(common, file, *yes, output),
             Self::Store { file } => {
                 store(&Config::load(&common.sources(Vec::new())?)?, file.as_deref(), output)
             }

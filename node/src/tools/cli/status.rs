@@ -6,11 +6,14 @@ use jeroboam_client::table::{coloured, print, table, text};
 use super::{Common, member::members};
 use crate::{
     Error,
-    server::control::{Health, Report, Request},
+    server::{
+        conditions::group,
+        control::{Health, Report, Request},
+    },
 };
 
-/// Shows the Raft group as one member sees it: the members with their roles and lag, and the clusters with
-/// their owners.
+/// Shows the Raft group as one member sees it: the members with their roles and lag, their alarms and
+/// warnings, and the clusters with their owners.
 ///
 /// The exit status is 1 if that member cannot write. With --json it is 0 whenever a report is printed.
 #[derive(Debug, Args)]
@@ -29,6 +32,7 @@ impl Status {
         if self.json {
             let mut document = serde_json::json!(report);
             document["health"] = serde_json::json!(report.health());
+            document["can_restart"] = report.can_restart().into();
             document["tolerated_failures"] = report.tolerated_failures().into();
             return Ok(print(&(document.to_string() + "\n"))?);
         }
@@ -74,6 +78,11 @@ fn headline(report: &Report) -> String {
     };
     let upgrade = report.upgrade.as_ref().and_then(super::upgrade::pending).unwrap_or_default();
     let alarms: String = report.alarms.iter().map(|alarm| format!("alarm: {alarm}\n")).collect();
+    let warnings: String = report.warnings().map(|warning| format!("warning: {warning}\n")).collect();
+    let backup = report
+        .newest_backup_s
+        .map(|age_s| format!("the newest scheduled backup is {} old\n", group::age(age_s)));
+    let backup = backup.unwrap_or_default();
     let tolerance = match report.tolerated_failures() {
         _ if report.outage().is_some() => String::new(),
         0 => "the group survives no further failure of a voter\n".to_owned(),
@@ -83,7 +92,7 @@ fn headline(report: &Report) -> String {
     let abstentions: String = report.abstentions().map(|line| line + "\n").collect();
     format!(
         "Raft group {}: {health}\n{leader}; {alive} of {voters} voters up, {quorum} needed; {bays}; log at \
-         {}; version {}\n{tolerance}{abstentions}{alarms}{age}{upgrade}",
+         {}; version {}\n{tolerance}{backup}{abstentions}{alarms}{warnings}{age}{upgrade}",
         report.cluster, report.applied, report.program
     )
 }

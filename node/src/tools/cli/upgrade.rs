@@ -9,12 +9,14 @@ use jeroboam_client::{
 use super::Common;
 use crate::{
     Error,
-    server::control::{Finalized, Report, Request, UpgradeStatus},
+    server::control::{AffectedTemplate, Finalized, Report, Request, UpgradeStatus},
+    tools::import::printable,
 };
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Upgrade {
-    /// Show the cluster version, each member's program, and whether an upgrade can be finalized
+    /// Show the cluster version, each member's program, whether an upgrade can be finalized, and the
+    /// templates with a newly reserved label
     Status,
     /// Raise the cluster version once all members run the new program; a rollback is impossible afterwards
     Finalize,
@@ -51,7 +53,26 @@ fn status(common: &Common, output: Output) -> Result<(), Error> {
     }
     let headline = pending(upgrade)
         .unwrap_or_else(|| format!("cluster version {}; no upgrade is pending\n", upgrade.cluster_version));
-    Ok(output.print(upgrade, &format!("{headline}\n{}", text(&rows)))?)
+    // An older member does not know the request, and one without a quorum cannot answer it.
+    let affected: Option<Vec<AffectedTemplate>> = common.call(&Request::AffectedTemplates).ok();
+    let mut document = serde_json::json!(upgrade);
+    document["affected_templates"] = serde_json::json!(affected);
+    Ok(output.print(&document, &format!("{headline}\n{}{}", text(&rows), templates(affected.as_deref())))?)
+}
+
+fn templates(affected: Option<&[AffectedTemplate]>) -> String {
+    let Some(affected) = affected else {
+        return "\nthis member could not check the templates for newly reserved labels\n".to_owned();
+    };
+    if affected.is_empty() {
+        return String::new();
+    }
+    let mut rows = table(&["TEMPLATE", "ID", "PROJECT", "LABEL", "NEW CLUSTERS"]);
+    for AffectedTemplate { id, name, project, label, is_invalid } in affected {
+        let effect = if *is_invalid { "may be refused for its value" } else { "will honour it" };
+        rows.add_row([&printable(name), id, &printable(project), label, effect]);
+    }
+    format!("\nthese templates have a label whose name is now reserved:\n{}", text(&rows))
 }
 
 fn finalize(common: &Common, output: Output) -> Result<(), Error> {

@@ -5,12 +5,9 @@ use http::header::DATE;
 use openstack_client::HttpResponse;
 
 use super::Finding;
-use crate::server::control::Report;
+use crate::server::{conditions::group::MAX_SKEW_MS, control::Report};
 
 const CHECK: &str = "clocks";
-
-/// The tolerated skew, in milliseconds. A `Date` header has a resolution of one second.
-const MAX_SKEW_MS: i64 = 5_000;
 
 /// The offset of a remote clock from ours.
 #[derive(Clone, Debug, PartialEq, Eq)]

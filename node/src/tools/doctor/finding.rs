@@ -1,5 +1,6 @@
 //! The result of a check. Field and variant names are part of the `--json` format.
 
+use api::{Condition, Severity};
 use serde::Serialize;
 
 /// The severity of a finding.
@@ -40,6 +41,12 @@ pub(crate) struct Finding {
 }
 
 impl Finding {
+    /// Shows a condition. Only an alarm fails the check.
+    pub(super) fn of(about: &'static str, condition: &Condition) -> Self {
+        let verdict = if condition.severity == Severity::Alarm { Verdict::Fail } else { Verdict::Note };
+        Self { about, verdict, found: condition.problem.clone(), cure: condition.remedy.clone() }
+    }
+
     /// Creates a passing finding.
     pub(super) fn good(about: &'static str, found: impl ToString) -> Self {
         Self { about, verdict: Verdict::Good, found: found.to_string(), cure: String::new() }

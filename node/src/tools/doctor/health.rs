@@ -1,11 +1,15 @@
 //! Checks that a running member serves requests. It judges the report of `jeroboam status`, so the two agree.
 
 use super::Finding;
-use crate::server::control::{Health, Report};
+use crate::server::{
+    conditions::{group, kind},
+    control::{Health, Report},
+};
 
 const CHECK: &str = "member";
+pub(super) const CONDITIONS: &str = "conditions";
 
-/// Reports an outage, each alarm, and members that are down or not ready.
+/// Reports an outage, each condition, and members that are down or not ready.
 pub(super) fn evaluate(report: &Report) -> Vec<Finding> {
     let member = report.asked;
     let alarm = |alarm| {
@@ -15,7 +19,14 @@ pub(super) fn evaluate(report: &Report) -> Vec<Finding> {
             "see docs/operating/troubleshooting.md; `jeroboam status` shows the members",
         )
     };
-    let mut findings: Vec<Finding> = report.alarms.iter().map(alarm).collect();
+    let mut findings: Vec<Finding> = match &report.conditions {
+        Some(conditions) => conditions.iter().map(|condition| Finding::of(CONDITIONS, condition)).collect(),
+        None => report.alarms.iter().map(alarm).collect(),
+    };
+    let backup =
+        |age_s| Finding::good("backups", format!("the newest scheduled backup is {} old", group::age(age_s)));
+    let is_stale = report.conditions.iter().flatten().any(|condition| condition.kind == kind::BACKUP_STALE.0);
+    findings.extend(report.newest_backup_s.filter(|_| !is_stale).map(backup));
     let down: Vec<String> =
         report.members.iter().filter(|row| row.is_missing()).map(|row| row.number.to_string()).collect();
     if let Some(reason) = report.outage() {
@@ -42,7 +53,7 @@ pub(super) fn evaluate(report: &Report) -> Vec<Finding> {
             "the voters are being changed",
             "run this again; if it stays, see `jeroboam status`",
         ));
-    } else if findings.is_empty() {
+    } else if report.alarms.is_empty() {
         findings
             .push(Finding::good(CHECK, format!("member {member} serves requests, and all voters respond")));
     }

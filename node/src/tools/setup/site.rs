@@ -15,16 +15,18 @@ use super::{
 };
 use crate::{
     Error,
-    base::{certificates, private_file},
+    base::{
+        certificates::{
+            self,
+            renewal::{API_CA, API_CA_KEY, API_CERTIFICATE, NODE_CA},
+        },
+        config::{Layers, Sources},
+        private_file,
+    },
 };
 
 pub(super) const SERVICE_PASSWORD: &str = "etc/service.password";
 pub(super) const TRUSTEE_PASSWORD: &str = "etc/trustee_admin.password";
-/// The certificate of the API's CA, for tenants.
-pub(super) const API_CA: &str = "api-ca.pem";
-/// The same with its key. Only the setup needs it.
-const API_CA_KEY: &str = "pki/api-ca.key";
-const API_CERTIFICATE: &str = "etc/api.pem";
 /// Written by the Ansible role.
 pub(super) const GROUP_CREATED: &str = "group-created";
 /// As the default of `jeroboam pki member`.
@@ -103,13 +105,34 @@ impl Run<'_> {
             // Without a file of their own, nodes would get the whole bundle.
             let content =
                 || Ok(self.api_authority()?.into_iter().chain(for_nodes.cloned().or_else(first)).collect());
-            self.write_new("etc/node-ca.pem", content).await?;
+            self.write_new(NODE_CA, content).await?;
         }
+        self.note_missing_protection();
         self.write_new(CONFIGURATION, || Ok(self.configuration(has_node_ca, home))).await?;
         let hosts: String =
             self.decisions.members.iter().map(|address| format!("    \"{address}\":\n")).collect();
         self.write_new("inventory.yml", || Ok(format!("---\njeroboam:\n  hosts:\n{hosts}"))).await?;
         self.write_new("kolla/jeroboam.cfg", || Ok(self.kolla_fragment())).await
+    }
+
+    /// Says what a new or an existing configuration lacks for a recovery.
+    fn note_missing_protection(&self) {
+        let path = self.setup.directory.join(CONFIGURATION);
+        let layers = Layers::load(&Sources { file: Some(path.clone()), ..Sources::default() });
+        let is_set =
+            |key| layers.as_ref().is_ok_and(|layers| layers.path(key).is_ok_and(|value| value.is_some()));
+        if layers.is_ok() && !is_set("backup.directory") {
+            self.note(format!(
+                "the members take no backups; set backup.directory = \"/var/lib/jeroboam-backups\" in {}",
+                path.display()
+            ));
+        }
+        if !is_set("drivers.openstack.snapshot_store") {
+            self.note(format!(
+                "clusters get no etcd snapshots until you set drivers.openstack.snapshot_store in {}",
+                path.display()
+            ));
+        }
     }
 
     async fn write_peer_certificates(&self) -> Result<(), Error> {

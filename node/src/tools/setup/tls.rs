@@ -15,7 +15,7 @@ use rustls::{
 use super::usage;
 use crate::{
     Error,
-    base::certificates::{Validity, read_certificates, read_key},
+    base::certificates::{Validity, read_certificates, read_key, renewal::load_api_ca},
 };
 
 /// The most that Apple's clients accept.
@@ -88,8 +88,7 @@ pub(super) fn new_authority(host: &str) -> Result<String, Error> {
 
 /// Returns the content of a file with a new certificate from that CA, and its key.
 pub(super) fn issue(authority: &Path, host: &str) -> Result<String, Error> {
-    let authority = CertificateAuthority::from_pem(&read_certificates(authority)?, &read_key(authority)?)
-        .map_err(invalid)?;
+    let authority = load_api_ca(authority)?;
     let request = Request {
         name: "Jeroboam API".to_owned(),
         names: vec![host.to_owned()],

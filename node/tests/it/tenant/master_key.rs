@@ -146,3 +146,36 @@ fn a_member_without_a_key_gives_its_clusters_back_to_one_with_it() {
         wait_until("one member owns all", || rotation.owned_by(owner) == 6);
     }
 }
+
+#[test]
+fn a_key_that_is_lost_for_good_is_abandoned_and_still_opens_its_secrets_if_it_is_found() {
+    let mut rotation = Rotation::new();
+    let next = rotation.tenant.directory.path().join("next.key");
+    fs::write(&next, &rotation.new).unwrap();
+    let abandon = |member: &Member, flags: &[&str]| {
+        member.ask(&[&["secrets", "abandon", next.to_str().unwrap()], flags].concat())
+    };
+    assert!(
+        crate::complaint(&abandon(rotation.voter(), &["--yes"])).contains("is not lost: member 1 has it")
+    );
+
+    let member = &mut rotation.tenant.members[0];
+    member.stop();
+    member.start(&["--set=secrets.key_file="]);
+    member.status_with("lacks the master key");
+    let listed = said(&abandon(member, &[]));
+    assert!(listed.contains("opens: 6\n") && listed.contains("(c5) of project demo"), "{listed}");
+    assert!(listed.contains("nothing was changed"), "{listed}");
+    assert!(said(&abandon(member, &["--yes"])).contains("the active key is now"));
+    member.stop();
+    give(member, &rotation.new);
+    member.start(&[]);
+    member.status_with(": healthy");
+    rotation.tenant.text("cluster create new -t k8s --wait");
+    rotation.tenant.text("cluster delete c0 --wait");
+
+    rotation.rotate();
+    assert!(!said(&rotation.voter().ask(&["secrets", "status"])).contains("cannot decrypt"));
+    rotation.tenant.text("cluster create c0 -t k8s --wait");
+    rotation.create_pods("after");
+}

@@ -10,6 +10,7 @@ mod master_key;
 mod mistakes;
 mod registry;
 mod rollouts;
+mod servers;
 mod serving;
 
 use std::{fs, path::Path, process::Command};

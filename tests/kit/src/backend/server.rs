@@ -271,8 +271,9 @@ impl Inner {
             return Ok(listener::streamed(lines));
         }
         let (caller, line) = match Caller::read(&head.headers) {
-            // A member asks for the engine's ID on behalf of no bay, so this is no poll of one.
-            Some(caller) if &*caller.step == "engine-id" && ask.verb() == "info" => {
+            // A member asks for the engine's ID, and checks its servers, on behalf of no bay. So this is no
+            // poll of one.
+            Some(caller) if ["engine-id", "check-server"].contains(&&*caller.step) && !ask.changes() => {
                 self.state().journal.listen(ask.verb());
                 (None, None)
             }

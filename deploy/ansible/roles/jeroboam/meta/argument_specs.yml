@@ -26,6 +26,12 @@ argument_specs:
       jeroboam_allow_downgrade:
         description: Whether the package may be older than the installed one.
         type: bool
+      jeroboam_certificate_lifetime:
+        description: How long renewed certificates are valid. A run renews those with less than half of that left.
+        type: str
+      jeroboam_ca_lifetime:
+        description: How long a renewed CA is valid.
+        type: str
       jeroboam_wait_seconds:
         description: The limit of each wait for a member or for the group.
         type: int

@@ -51,7 +51,7 @@
     jeroboam_version: "{{ jeroboam_wanted.stdout.split() | last }}"
     jeroboam_digest: "{{ [jeroboam_wanted.stdout, jeroboam_host, query('file', *files)] | to_json | hash('sha256') }}"
   vars:
-    files: "{{ jeroboam_files | reject('in', jeroboam_passwords) | list }}"
+    files: "{{ jeroboam_files | reject('in', jeroboam_reloaded) | list }}"
   no_log: true
 
 - name: Decide

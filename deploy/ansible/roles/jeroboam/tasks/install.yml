@@ -29,26 +29,26 @@
         path: /var/cache/jeroboam.deb
         state: absent
 
-- name: Copy the passwords
+- name: Copy the passwords and the API's certificate
   ansible.builtin.copy:
     src: "{{ item }}"
     dest: /etc/jeroboam/
     owner: root
     group: jeroboam
     mode: "0640"
-  loop: "{{ jeroboam_passwords }}"
+  loop: "{{ jeroboam_reloaded }}"
   loop_control:
     label: "{{ item | basename }}"
   diff: false
 
-- name: Copy the certificates and other files
+- name: Copy the CAs and other files
   ansible.builtin.copy:
     src: "{{ item }}"
     dest: /etc/jeroboam/
     owner: root
     group: jeroboam
     mode: "0640"
-  loop: "{{ jeroboam_files | reject('search', '/jeroboam[.]toml$') | reject('in', jeroboam_passwords) }}"
+  loop: "{{ jeroboam_files | reject('search', '/jeroboam[.]toml$') | reject('in', jeroboam_reloaded) }}"
   loop_control:
     label: "{{ item | basename }}"
   diff: false

@@ -3,6 +3,14 @@
   ansible.builtin.import_tasks: check_system.yml
   when: inventory_hostname == ansible_play_hosts_all | first
 
+# All hosts get them first, because the group needs every member's before one can restart.
+- name: Renew the certificates
+  ansible.builtin.include_tasks: renew.yml
+  when:
+    - inventory_hostname == ansible_play_hosts_all | first
+    - (jeroboam_site_path ~ '/pki/ca.key') is exists
+    - not ansible_check_mode
+
 - name: Compare the host with the package and the site
   ansible.builtin.import_tasks: inspect.yml
 

@@ -4,7 +4,7 @@ jeroboam_package_path: "{{ [lookup('env', 'PWD'), jeroboam_package] | path_join 
 jeroboam_site_path: "{{ [lookup('env', 'PWD'), jeroboam_site] | path_join }}"
 jeroboam_files: "{{ query('fileglob', jeroboam_site_path ~ '/etc/*') | sort }}"
 # A running member reads these again by itself.
-jeroboam_passwords: "{{ jeroboam_files | select('search', '/(service|trustee_admin)[.]password$') }}"
+jeroboam_reloaded: "{{ jeroboam_files | select('search', '/((service|trustee_admin)[.]password|api[.]pem)$') }}"
 jeroboam_host: "{{ '[' ~ jeroboam_address ~ ']' if ':' in jeroboam_address else jeroboam_address }}"
 jeroboam_cli: jeroboam --config /etc/jeroboam/jeroboam.toml
 jeroboam_retries: "{{ jeroboam_wait_seconds | int // 2 }}"

@@ -8,6 +8,7 @@ use labels::Mirror;
 use openstack_client::{Credentials, DomainRef, Password, Scope, Secret, User};
 
 use super::{Error, Reader};
+use crate::base::config::Bucket;
 
 impl Reader<'_> {
     pub(super) fn openstack(&self, _auth_url: &str) -> Result<drivers_openstack::Settings, Error> {
@@ -64,35 +65,15 @@ impl Reader<'_> {
     fn snapshot_store(&self, key: &str) -> Result<drivers_openstack::Store, Error> {
         let text = self.text(key)?.trim();
         let access = "drivers.openstack.s3_access_key";
-        let access_key = self.text(access)?.trim().to_owned();
-        let secret = "drivers.openstack.s3_secret_key_file";
         if text.starts_with('/') {
-            if !access_key.is_empty() {
+            if self.is_set(access)? {
                 return Err(self.invalid(access, "must be empty if snapshot_store is a directory"));
             }
             return Ok(drivers_openstack::Store::Directory(text.into()));
         }
-        let is_url = |uri: http::Uri| {
-            matches!(uri.scheme_str(), Some("http" | "https"))
-                && uri.host().is_some_and(|host| !host.is_empty())
-        };
-        let url = text
-            .trim_end_matches('/')
-            .rsplit_once('/')
-            .filter(|(endpoint, _)| endpoint.parse().is_ok_and(is_url) && !text.contains(['?', '#', '@']));
-        let (endpoint, bucket) = url.ok_or_else(|| {
-            self.invalid(key, "must be an absolute path, or a URL that ends with a bucket's name")
-        })?;
-        let missing = |key| self.invalid(key, "must be set if snapshot_store is a bucket");
-        Ok(drivers_openstack::Store::S3 {
-            endpoint: format!("{endpoint}/"),
-            bucket: bucket.to_owned(),
-            region: self.text("drivers.openstack.s3_region")?.trim().to_owned(),
-            access_key: Some(access_key).filter(|key| !key.is_empty()).ok_or_else(|| missing(access))?,
-            secret_key: Secret::new(
-                self.optional(secret, Self::password_file)?.ok_or_else(|| missing(secret))?,
-            ),
-        })
+        let Bucket { endpoint, name, region, access_key, secret_key } =
+            self.bucket(key, "an absolute path, or a URL that ends with a bucket's name")?;
+        Ok(drivers_openstack::Store::S3 { endpoint, bucket: name, region, access_key, secret_key })
     }
 
     pub(super) fn heat(&self, _auth_url: &str) -> Result<Settings, Error> {

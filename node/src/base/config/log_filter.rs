@@ -1,0 +1,89 @@
+//! Checks the names in `log.filter`.
+//!
+//! The logging library takes any unknown word for a target. A misspelt level would thus turn off the whole
+//! log, errors included.
+
+use std::str::FromStr as _;
+
+use tracing::level_filters::LevelFilter;
+use tracing_subscriber::EnvFilter;
+
+/// The levels of oslo.log that have other names here.
+const ALIASES: [(&str, &str); 3] = [("warning", "warn"), ("critical", "error"), ("fatal", "error")];
+
+/// The crates that log. A target covers every crate whose name begins with it.
+const CRATES: &str = "adoption api certificates conductor drivers_attach drivers_boot drivers_cloud drivers_core \
+                      drivers_engines drivers_heat drivers_local drivers_marathon drivers_openstack \
+                      infrastructure input jeroboam_client labels manifest model node openstack_client raft \
+                      secrets storage traces \
+                      axum bollard h2 hyper_rustls hyper_util kube_client kube_core mio openraft reqwest \
+                      rustls_platform_verifier tokio_util tokio_tungstenite tonic tower_http tungstenite";
+
+/// A valid filter.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Filter {
+    /// The directives, with the library's names for levels.
+    pub(super) directives: String,
+    /// The targets that have a level but match nothing. They do no harm, so they are only reported.
+    pub(super) unknown_targets: Vec<String>,
+}
+
+/// # Errors
+/// The reason, as the end of a sentence that begins with the key.
+pub(super) fn read(text: &str) -> Result<Filter, String> {
+    let mut directives = Vec::new();
+    let mut unknown_targets = Vec::new();
+    for directive in text.split(',').map(str::trim) {
+        match directive.rsplit_once('=') {
+            // A span's fields have commas and equals signs of their own.
+            _ if directive.contains(['[', ']', '{', '}']) => directives.push(directive.to_owned()),
+            Some((target, level)) => {
+                if !is_target(target) {
+                    unknown_targets.push(target.to_owned());
+                }
+                directives.push(format!("{target}={}", own_level(level)));
+            }
+            None if LevelFilter::from_str(own_level(directive)).is_ok() || is_target(directive) => {
+                directives.push(own_level(directive).to_owned());
+            }
+            None => {
+                return Err(format!(
+                    "must hold the levels off, error, warn, info, debug or trace, or pairs such as raft=debug, \
+                     not {directive:?}"
+                ));
+            }
+        }
+    }
+    let directives = directives.join(",");
+    EnvFilter::try_new(&directives).map_err(|error| error.to_string())?;
+    Ok(Filter { directives, unknown_targets })
+}
+
+fn own_level(level: &str) -> &str {
+    ALIASES.iter().find(|(alias, _)| alias.eq_ignore_ascii_case(level)).map_or(level, |(_, own)| own)
+}
+
+fn is_target(target: &str) -> bool {
+    let first = target.split("::").next().unwrap_or_default();
+    // A shorter beginning, such as `inf`, is more likely a misspelt level.
+    let covers =
+        |name: &str| name.strip_prefix(first).is_some_and(|rest| rest.is_empty() || rest.starts_with('_'));
+    CRATES.split_whitespace().any(covers)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn magnums_levels_work_and_an_unknown_word_is_refused() {
+        assert_eq!(read("WARNING, raft=critical").unwrap().directives, "warn,raft=error");
+        for valid in ["", "3", "info,", "raft", "drivers,node::server=debug", "api[request{id=1}]=debug"] {
+            assert_eq!(read(valid).map(|filter| filter.unknown_targets), Ok(Vec::new()), "{valid}");
+        }
+        for wrong in ["inof", "inf", "info,verbose", "raft=loud"] {
+            assert!(read(wrong).is_err(), "{wrong}");
+        }
+        assert_eq!(read("info,rfat=debug").unwrap().unknown_targets, ["rfat"]);
+    }
+}

@@ -1,0 +1,48 @@
+//! The conditions that follow from a member's configuration alone.
+
+use api::Condition;
+
+use super::kind::{self, Refine as _};
+use crate::base::config::Config;
+
+/// Returns the names that have no effect, and what is missing for a recovery.
+pub(crate) fn check(config: &Config) -> Vec<Condition> {
+    let mut conditions = Vec::new();
+    for (key, names) in unknown_names(config) {
+        if !names.is_empty() {
+            let problem = format!("{key} has no effect for the unknown name {}", names.join(", "));
+            conditions.push(
+                kind::UNKNOWN_NAME
+                    .warning(problem, "correct or remove it, and restart the member")
+                    .about(key),
+            );
+        }
+    }
+    if config.drivers.openstack.as_ref().is_some_and(|settings| settings.snapshots.is_none()) {
+        conditions.push(kind::NO_SNAPSHOTS.warning(
+            "there is no store for etcd snapshots, so a cluster that loses most of its masters is lost",
+            "set drivers.openstack.snapshot_store on all members, and restart them",
+        ));
+    }
+    conditions
+}
+
+/// These do not stop a start, because released versions start with them, and because a name may be that of a
+/// later release's driver.
+fn unknown_names(config: &Config) -> [(&'static str, Vec<String>); 4] {
+    let is_unknown = |name: &&String| {
+        !api::is_magnum_driver(name) && drivers::CATALOG.iter().all(|driver| driver.name() != *name)
+    };
+    let mut networks = Vec::new();
+    for (coe, names) in &config.api.network_drivers {
+        let unknown = names.iter().filter(|name| !api::network_drivers(coe).contains(&name.as_str()));
+        networks.extend(unknown.map(|name| format!("{coe}:{name}")));
+    }
+    let drivers = &config.api.drivers;
+    [
+        ("api.disabled_drivers", drivers.disabled.iter().filter(is_unknown).cloned().collect()),
+        ("api.default_driver", drivers.default.iter().filter(is_unknown).cloned().collect()),
+        ("api.network_drivers", networks),
+        ("log.filter", config.log.unknown_targets.clone()),
+    ]
+}
