@@ -130,6 +130,7 @@ pub fn issue(directory: &Path, spec: &Spec) -> Result<PathBuf, Error> {
     let issued = ca
         .issue_backdated(&request)
         .map_err(failed(&format!("failed to issue a certificate for member {}", spec.member)))?;
+    require_issuer(&ca, &issued.certificate_pem)?;
     model::fault_point!("certificate::member::signed");
     let mut target = directory.join(format!("member-{}", spec.member));
     // A recovered member keeps its number in a Raft group with a new ID.
@@ -154,6 +155,16 @@ pub fn issue(directory: &Path, spec: &Spec) -> Result<PathBuf, Error> {
     }
     rename(&staging, &target)?;
     Ok(target)
+}
+
+/// The library that signs keeps only one of several equal attributes in the issuer's name.
+fn require_issuer(ca: &CertificateAuthority, issued: &str) -> Result<(), Error> {
+    if ca.is_issuer_of(issued).map_err(failed("the new certificate"))? {
+        return Ok(());
+    }
+    let reason = "cannot sign with a CA whose name repeats an attribute, such as DC or OU; issue the certificate with \
+                  that CA's own tools, or create a CA with `jeroboam pki init`";
+    Err(Error::Certificates(reason.to_owned()))
 }
 
 /// Loads the CA. The key must be that of the first certificate in `ca.pem`; further ones are only trusted.

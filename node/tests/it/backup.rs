@@ -211,7 +211,7 @@ fn a_bucket_mirrors_the_schedule_and_both_failures_are_conditions() {
     wait_until("the oldest copy is gone", || stored().len() == 2 && !stored().contains_key(&oldest));
 
     let before = objects.lock().unwrap().take();
-    member.status_with("warning: on member 1, backups are not copied to the bucket: ");
+    member.status_with("warning: on member 1, the bucket for backups is not up to date: ");
     *objects.lock().unwrap() = before;
     wait_until("the copies resume", || !member.status().contains("bucket"));
 

@@ -104,3 +104,29 @@ fn a_certificate_cannot_outlast_its_ca_in_silence() {
     let refused = run(&["pki", "renew", "--dir", pki, "--valid", "4000d"]);
     assert!(refused.status.code() == Some(2) && complaint(&refused).contains("at most --ca-valid"));
 }
+
+#[test]
+fn a_damaged_directory_or_a_foreign_ca_fails_the_run_but_not_the_other_certificates() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name);
+    let pki = directory.path().to_str().unwrap();
+    said(&run(&["pki", "init", "--dir", pki]));
+    let make_ca = |subject: &str| {
+        let mut openssl = std::process::Command::new("openssl");
+        openssl.args(["req", "-x509", "-days", "100", "-key", "ca.key", "-out", "ca.pem", "-subj", subject]);
+        said(&openssl.current_dir(pki).output().unwrap());
+    };
+    make_ca("/DC=org/DC=example/CN=CA");
+    let refused = run(&["pki", "member", "1", "--dir", pki, "--valid", "1d"]);
+    assert!(complaint(&refused).contains("repeats an attribute") && !path("member-1").exists());
+
+    make_ca("/O=Example/CN=CA");
+    said(&run(&["pki", "member", "1", "2", "3", "--dir", pki, "--valid", "1d"]));
+    fs::write(path("member-1/member.pem"), "damaged").unwrap();
+    fs::remove_file(path("member-2/member.key")).unwrap();
+    let output = run(&["pki", "renew", "--dir", pki, "--json"]);
+    assert!(complaint(&output).ends_with("could not be renewed: 3"));
+    let rows: Vec<Value> = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(Vec::from_iter(rows.iter().map(|row| row["renewed"] == true)), [false, false, false, true]);
+    assert!(rows[0]["note"].as_str().unwrap().starts_with("another tool has made this CA"));
+}

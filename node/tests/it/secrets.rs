@@ -306,3 +306,29 @@ fn master_key_rotates_under_load() {
     }
     assert_eq!((first.stop(), second.stop()), (Some(0), Some(0)));
 }
+
+#[test]
+fn write_back_follows_a_link_keeps_each_damaged_file_and_replaces_no_other() {
+    let directory = tempfile::tempdir().unwrap();
+    let [link, target, other] = ["link", "target", "other"].map(|name| directory.path().join(name));
+    said(&run(&["pki", "key", target.to_str().unwrap()]));
+    std::os::unix::fs::symlink("target", &link).unwrap();
+    let key = std::fs::read(&target).unwrap();
+    let mut member = Member::new(directory.path());
+    member.set("secrets.key_file", link.to_str().unwrap());
+    member.start(&crate::group::BOOTSTRAP);
+    member.status();
+    std::fs::remove_file(&target).unwrap();
+    said(&member.ask(&["secrets", "write-back"]));
+    assert!(link.is_symlink());
+    for aside in ["target.damaged", "target.damaged-2"] {
+        std::fs::write(&target, aside).unwrap();
+        assert!(said(&member.ask(&["secrets", "write-back"])).ends_with(&format!("{aside}\n")));
+        assert_eq!(std::fs::read_to_string(directory.path().join(aside)).unwrap(), aside);
+    }
+    assert_eq!(std::fs::read(&target).unwrap(), key);
+    std::fs::write(&other, "precious").unwrap();
+    let refused = member.ask(&["secrets", "write-back", other.to_str().unwrap()]);
+    assert!(complaint(&refused).contains("holds no master key; nothing was written"));
+    assert_eq!(std::fs::read_to_string(&other).unwrap(), "precious");
+}

@@ -17,7 +17,7 @@ use x509_parser::{pem::parse_x509_pem, prelude::GeneralName};
 
 use super::{
     CA_CERTIFICATE, CERTIFICATE, KEY, PeerCertificate, Validity, failed, load_ca, read, read_certificates,
-    read_key,
+    read_key, require_issuer,
 };
 use crate::{Error, base::private_file};
 
@@ -47,10 +47,28 @@ pub(crate) struct Outcome {
     pub(crate) file: PathBuf,
     /// Its common name.
     pub(crate) name: String,
-    pub(crate) expires: jiff::Timestamp,
+    /// `None` if the file cannot be read.
+    pub(crate) expires: Option<jiff::Timestamp>,
     pub(crate) renewed: bool,
-    /// Why it was not renewed although it is due, or what the operator must do next.
+    /// Whether it needs a renewal, and has not got one.
+    pub(crate) failed: bool,
+    /// The reason for that, or what the operator must do next.
     pub(crate) note: Option<String>,
+}
+
+impl Outcome {
+    /// Describes the file as it is now.
+    fn new(path: &Path, renewed: bool) -> Self {
+        let pem = read_certificates(path).unwrap_or_default();
+        let expires =
+            Validity::of(&pem).and_then(|validity| jiff::Timestamp::from_second(validity.until_s).ok());
+        let name = names(path, &pem).unwrap_or_default().0;
+        Self { file: path.to_owned(), name, expires, renewed, failed: false, note: None }
+    }
+
+    fn failure(path: &Path, reason: impl ToString) -> Self {
+        Self { failed: true, note: Some(reason.to_string()), ..Self::new(path, false) }
+    }
 }
 
 impl Policy {
@@ -63,9 +81,14 @@ impl Policy {
         self.force || self.left(validity) < self.valid / 2
     }
 
+    /// Whether a CA would end before a new certificate.
+    fn ends_early(self, ca: &CertificateAuthority) -> bool {
+        Validity::of(ca.certificate_pem()).is_some_and(|validity| self.left(validity) < self.valid)
+    }
+
     /// Returns the CA with a new certificate, if it is due and can be renewed.
     fn extend(self, path: &Path, ca: &CertificateAuthority) -> Result<Option<CertificateAuthority>, Error> {
-        if !self.force && self.left(Validity::of_file(path, ca.certificate_pem())?) >= self.valid {
+        if !self.force && !self.ends_early(ca) {
             return Ok(None);
         }
         ca.extended(self.now_ms, self.ca_valid).map_err(failed(&path.display().to_string()))
@@ -81,7 +104,7 @@ impl Policy {
 /// Renews what is due in `directory`, and describes every certificate.
 ///
 /// # Errors
-/// Fails if the peer CA cannot be read, or a file cannot be written.
+/// Fails if the peer CA cannot be read or written. The failure of another certificate is an [`Outcome`].
 pub(crate) fn renew(directory: &Path, policy: Policy) -> Result<Vec<Outcome>, Error> {
     let path = directory.join(CA_CERTIFICATE);
     let ca = load_ca(directory)?;
@@ -91,15 +114,26 @@ pub(crate) fn renew(directory: &Path, policy: Policy) -> Result<Vec<Outcome>, Er
         replace(&path, &[new.certificate_pem(), ca.certificate_pem()].concat())?;
     }
     let ca = load_ca(directory)?;
-    let mut outcomes = vec![outcome(&path, extended.is_some(), None)?];
+    let mut outcomes = vec![if extended.is_none() && policy.ends_early(&ca) {
+        let reason = "another tool has made this CA, and no certificate outlasts it; renew it with that tool, for the \
+                      same key and name, and run this again";
+        Outcome::failure(&path, reason)
+    } else {
+        Outcome::new(&path, extended.is_some())
+    }];
     for member in member_directories(directory) {
-        outcomes.push(renew_member(&member, &ca, policy)?);
+        let path = member.join(CERTIFICATE);
+        outcomes.push(match renew_member(&member, &ca, policy) {
+            Ok(renewed) => Outcome::new(&path, renewed),
+            Err(error) => Outcome::failure(&path, error),
+        });
     }
     if let Some(site) = std::path::absolute(directory).ok().as_deref().and_then(Path::parent)
         && directory.ends_with("pki")
         && site.join(API_CERTIFICATE).exists()
     {
-        outcomes.extend(renew_api(site, policy)?);
+        let failure = |error| vec![Outcome::failure(&site.join(API_CERTIFICATE), error)];
+        outcomes.extend(renew_api(site, policy).unwrap_or_else(failure));
     }
     Ok(outcomes)
 }
@@ -109,36 +143,41 @@ fn member_directories(directory: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     let is_member = |entry: &fs::DirEntry| {
         let name = entry.file_name().to_string_lossy().into_owned();
-        name.starts_with("member-") && !name.contains('.') && entry.path().join(CERTIFICATE).exists()
+        name.starts_with("member-") && !name.contains('.') && entry.path().is_dir()
     };
     let mut members = Vec::from_iter(entries.filter(is_member).map(|entry| entry.path()));
     members.sort();
     members
 }
 
-fn renew_member(directory: &Path, ca: &CertificateAuthority, policy: Policy) -> Result<Outcome, Error> {
+/// Returns whether it has renewed the certificate.
+fn renew_member(directory: &Path, ca: &CertificateAuthority, policy: Policy) -> Result<bool, Error> {
     let path = directory.join(CERTIFICATE);
     let pem = read_certificates(&path)?;
     let what = path.display().to_string();
     if !ca.is_issuer_of(&pem).map_err(failed(&what))? {
-        return outcome(&path, false, Some("another CA has issued it".to_owned()));
+        let reason = "another CA has issued it; move its directory away, and run `jeroboam pki member` if it is needed";
+        return Err(Error::Certificates(reason.to_owned()));
     }
-    // It may be a former member's, and must not keep the others from their renewal.
-    if let Err(error) = PeerCertificate::load(directory) {
-        return outcome(&path, false, Some(error.to_string()));
-    }
+    PeerCertificate::load(directory)?;
     let trusted = directory.join(CA_CERTIFICATE);
     let present = read_certificates(&trusted)?;
     if Validity::of(&present) != Validity::of(ca.certificate_pem()) {
         replace(&trusted, ca.certificate_pem())?;
     }
-    let is_due = policy.is_due(Validity::of_file(&path, &pem)?);
-    if is_due {
-        let key = read_key(&directory.join(KEY))?;
-        let issued = ca.renew_backdated(&policy.request(&path, &pem)?, &key).map_err(failed(&what))?;
-        replace(&path, &issued.certificate_pem)?;
+    let validity = Validity::of_file(&path, &pem)?;
+    if !policy.is_due(validity) {
+        return Ok(false);
     }
-    outcome(&path, is_due, None)
+    let key = read_key(&directory.join(KEY))?;
+    let issued = ca.renew_backdated(&policy.request(&path, &pem)?, &key).map_err(failed(&what))?;
+    require_issuer(ca, &issued.certificate_pem)?;
+    // The end of the CA may leave it nothing to gain.
+    if Validity::of(&issued.certificate_pem) == Some(validity) && !policy.force {
+        return Ok(false);
+    }
+    replace(&path, &issued.certificate_pem)?;
+    Ok(true)
 }
 
 fn renew_api(site: &Path, policy: Policy) -> Result<Vec<Outcome>, Error> {
@@ -151,7 +190,7 @@ fn renew_api(site: &Path, policy: Policy) -> Result<Vec<Outcome>, Error> {
     let Some(ca) = own.filter(|ca| ca.is_issuer_of(&pem).unwrap_or(false)) else {
         let is_due = validity.urgency(super::now_s()).is_some();
         let note = "the setup has not issued it; put a new certificate and its key into this file";
-        return Ok(vec![outcome(&path, false, is_due.then(|| note.to_owned()))?]);
+        return Ok(vec![if is_due { Outcome::failure(&path, note) } else { Outcome::new(&path, false) }]);
     };
     let extended = policy.extend(&ca_path, &ca)?;
     if let Some(new) = &extended {
@@ -163,14 +202,17 @@ fn renew_api(site: &Path, policy: Policy) -> Result<Vec<Outcome>, Error> {
     }
     let note = "give this file to the tenants before their former copy expires; either copy works until then";
     let shown = Some(site.join(API_CA)).filter(|path| path.exists()).unwrap_or(ca_path);
-    let authority = outcome(&shown, extended.is_some(), extended.is_some().then(|| note.to_owned()))?;
+    let authority = Outcome {
+        note: extended.is_some().then(|| note.to_owned()),
+        ..Outcome::new(&shown, extended.is_some())
+    };
     let is_due = policy.is_due(validity);
     if is_due {
         let ca = extended.unwrap_or(ca);
         let issued = ca.issue_server(&policy.request(&path, &pem)?).map_err(failed(&what))?;
         replace(&path, &[&issued.certificate_pem, issued.key.pem()].concat())?;
     }
-    Ok(vec![authority, outcome(&path, is_due, None)?])
+    Ok(vec![authority, Outcome::new(&path, is_due)])
 }
 
 /// Reads a file with a CA's certificate and key.
@@ -207,12 +249,6 @@ fn names(path: &Path, pem: &str) -> Result<(String, Vec<String>), Error> {
 fn address(bytes: &[u8]) -> Option<IpAddr> {
     let four = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     four.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()
-}
-
-fn outcome(path: &Path, renewed: bool, note: Option<String>) -> Result<Outcome, Error> {
-    let pem = read_certificates(path)?;
-    let expires = jiff::Timestamp::from_second(Validity::of_file(path, &pem)?.until_s).unwrap_or_default();
-    Ok(Outcome { file: path.to_owned(), name: names(path, &pem)?.0, expires, renewed, note })
 }
 
 /// Keeps the file's owner and mode, because it may be a running member's.

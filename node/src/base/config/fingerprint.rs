@@ -83,7 +83,7 @@ impl Fingerprint {
                 _ => None,
             };
             let is_read_once = OWN_FILES.contains(&key) || key == KUBECONFIGS || key == "tracing.token_file";
-            let own = if is_read_once { contents(key, value) } else { digest(value.to_string()) };
+            let own = if is_read_once { contents(key, value) } else { of_value(value) };
             let shared =
                 is_shared(layers, key).then(|| meaning.clone().unwrap_or_else(|| common_part(key, value)));
             all.insert(key.to_owned(), Digests { own: meaning.unwrap_or(own), shared });
@@ -159,13 +159,14 @@ fn common_part(key: &str, value: &Value) -> String {
             names.sort_unstable();
             digest(names.join("="))
         }
-        // "60s" means the same as "1m".
-        Value::Text(text) => match input::duration(text) {
-            Some(duration) => digest(format!("{duration:?}")),
-            None => digest(text.trim()),
-        },
-        _ => digest(value.to_string()),
+        _ => of_value(value),
     }
+}
+
+fn of_value(value: &Value) -> String {
+    let Value::Text(text) = value else { return digest(value.to_string()) };
+    // "60s" means the same as "1m".
+    input::duration(text).map_or_else(|| digest(text.trim()), |duration| digest(format!("{duration:?}")))
 }
 
 fn paths(key: &str, value: &Value) -> Vec<PathBuf> {

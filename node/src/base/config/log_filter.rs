@@ -54,6 +54,10 @@ pub(super) fn read(text: &str) -> Result<Filter, String> {
             }
         }
     }
+    // Without a level for all targets, not even a fatal error would be logged.
+    if directives.iter().all(|directive| directive.is_empty() || LevelFilter::from_str(directive).is_err()) {
+        directives.insert(0, "error".to_owned());
+    }
     let directives = directives.join(",");
     EnvFilter::try_new(&directives).map_err(|error| error.to_string())?;
     Ok(Filter { directives, unknown_targets })
@@ -78,6 +82,10 @@ mod tests {
     #[test]
     fn magnums_levels_work_and_an_unknown_word_is_refused() {
         assert_eq!(read("WARNING, raft=critical").unwrap().directives, "warn,raft=error");
+        assert_eq!(
+            ["raft", "api=debug", "off"].map(|text| read(text).unwrap().directives),
+            ["error,raft", "error,api=debug", "off"]
+        );
         for valid in ["", "3", "info,", "raft", "drivers,node::server=debug", "api[request{id=1}]=debug"] {
             assert_eq!(read(valid).map(|filter| filter.unknown_targets), Ok(Vec::new()), "{valid}");
         }

@@ -27,7 +27,7 @@ use openstack_client::Password;
 
 use super::{
     Audit, AuditFile, AuditWebhook, Cluster, Conditions, Conductor, Config, Error, Events, Format, Layers,
-    Log, Member, Peer, Runtime, Secrets, Stop, log_filter,
+    Log, Member, Peer, Runtime, Secrets, Sources, Stop, log_filter,
     value::{Value, is_address},
 };
 
@@ -334,8 +334,12 @@ impl<'a> Reader<'a> {
                 );
             }
         };
-        let filter = log_filter::read(self.text("log.filter")?)
-            .map_err(|reason| self.invalid("log.filter", &reason))?;
+        let defaults = Layers::load(&Sources::default())?;
+        let defaults = Reader::new(&defaults);
+        // An unset variable of a template gives an empty value.
+        let given =
+            if self.is_set("log.filter")? { self.text("log.filter") } else { defaults.text("log.filter") };
+        let filter = log_filter::read(given?).map_err(|reason| self.invalid("log.filter", &reason))?;
         Ok(Log {
             format,
             filter: filter.directives,

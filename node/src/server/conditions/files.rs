@@ -8,10 +8,10 @@ use std::{
     time::Duration,
 };
 
-use api::Condition;
+use api::{Condition, RestartScope};
 use tokio::{task::spawn_blocking, time::Instant};
 
-use super::kind;
+use super::kind::{self, Refine as _};
 use crate::{
     base::config::Fingerprint,
     server::diagnostics::{Diagnostics, is_reloadable},
@@ -66,7 +66,7 @@ impl Files {
             None => Some(kind::NEXT_START.alarm(
                 "the configuration, or a file that it names, is missing or invalid, so a restart would fail",
                 "run `jeroboam config reload` there to see the reason, and correct the file",
-            )),
+            ).forbidding(RestartScope::Member)),
         }
     }
 }

@@ -83,7 +83,10 @@ impl Conditions {
     /// Returns this member's conditions.
     pub(super) fn own(&self) -> Vec<Condition> {
         let member = self.sources.handle.member();
-        let refused = self.refused_files();
+        let master_key = self.master_key().flatten();
+        let mut refused = self.refused_files();
+        // A key that opens nothing needs no saving.
+        refused.retain(|condition| master_key.is_none() || condition.kind != kind::KEY_ONLY_IN_MEMORY.0);
         let mut own = Vec::from_iter(self.configured.iter().cloned());
         let checked = self.checked();
         own.extend(checked.certificates.iter().filter_map(|certificate| certificate.condition(now_s())));
@@ -91,11 +94,7 @@ impl Conditions {
         own.extend(checked.files.clone().filter(|_| refused.is_empty()));
         own.extend(checked.directories.iter().chain(&checked.services).cloned());
         drop(checked);
-        let master_key = self.master_key().flatten();
-        // A key that opens nothing needs no saving.
-        let is_moot =
-            |condition: &Condition| master_key.is_some() && condition.kind == kind::KEY_ONLY_IN_MEMORY.0;
-        own.extend(refused.into_iter().filter(|condition| !is_moot(condition)));
+        own.extend(refused);
         own.extend(self.failing_tasks());
         own.extend(self.disk_space());
         let mut all = Vec::from_iter(own.into_iter().map(|condition| condition.on(member)));
@@ -121,8 +120,11 @@ impl Conditions {
                 // A member without any key watches no file.
                 let restart = if keyring.is_none() { ", and restart it" } else { "" };
                 let problem = format!("member {member} lacks the master key {needed}, and cannot decrypt");
-                let alarm = kind::MASTER_KEY.alarm(problem, format!("give it another member's key{restart}"));
-                alarm.forbidding(RestartScope::Group)
+                let remedy = format!(
+                    "give it the file with that key, from another member or from your copy{restart}. If the key \
+                     is lost for good, see `jeroboam secrets abandon --help`"
+                );
+                kind::MASTER_KEY.alarm(problem, remedy)
             }
         };
         Some(Some(condition.of(member)))
@@ -183,7 +185,7 @@ impl Conditions {
         if let Some(ScheduleState { save_error, copy_error, .. }) = backups {
             let steps = [
                 ("backup.directory", "the last scheduled backup has failed", save_error),
-                ("backup.s3_bucket", "backups are not copied to the bucket", copy_error),
+                ("backup.s3_bucket", "the bucket for backups is not up to date", copy_error),
             ];
             for (key, effect, error) in steps {
                 let remedy =
@@ -218,6 +220,8 @@ pub(super) fn raft_alarm(alarm: &str) -> Condition {
 }
 
 fn key_only_in_memory(reason: &str, remedy: &str) -> Condition {
+    // The reason may end with the remedy for a member that cannot start.
+    let reason = reason.split("; ").next().unwrap_or(reason);
     let problem = format!("the master key is only in memory: {reason}");
     let alarm = kind::KEY_ONLY_IN_MEMORY.alarm(problem, format!("do not restart this member; {remedy}"));
     alarm.forbidding(RestartScope::Member)

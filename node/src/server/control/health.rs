@@ -1,10 +1,13 @@
 //! Judges a status report. It is computed by the command, so that it also works on the report of an older
 //! member.
 
+use std::collections::BTreeSet;
+
 use api::{Condition, Severity};
 use serde::Serialize;
 
 use super::{MemberRow, Report};
+use crate::server::conditions::kind;
 
 /// The state of the Raft group, as one member sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -39,14 +42,18 @@ impl Report {
         self.stale_ms.is_some() || self.is_joint() || self.members.iter().any(MemberRow::is_missing)
     }
 
-    /// Whether the asked member can be restarted without an outage or a loss. Unlike the health, this ignores
-    /// the alarms that a restart does not make worse, because their remedy may need one.
-    pub fn can_restart(&self) -> bool {
-        let is_forbidden = match &self.conditions {
-            Some(conditions) => conditions.iter().any(|condition| condition.forbids_restart(self.asked)),
-            None => !self.alarms.is_empty(),
-        };
-        self.outage().is_none() && !self.is_degraded() && !is_forbidden
+    /// Returns the reasons not to restart the asked member: kinds of conditions, and `degraded`. Unlike the
+    /// health, this ignores the alarms that a restart does not make worse, because their remedy may need one.
+    pub fn restart_obstacles(&self) -> BTreeSet<&str> {
+        let forbidding = self.conditions.iter().flatten().filter(|one| one.forbids_restart(self.asked));
+        let mut obstacles = BTreeSet::from_iter(forbidding.map(|condition| condition.kind.as_str()));
+        if self.conditions.is_none() && !self.alarms.is_empty() {
+            obstacles.insert(kind::RAFT.0);
+        }
+        if self.outage().is_some() || self.is_degraded() {
+            obstacles.insert("degraded");
+        }
+        obstacles
     }
 
     /// Returns the conditions that are not alarms.

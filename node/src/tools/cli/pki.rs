@@ -57,6 +57,7 @@ pub(super) enum Pki {
     ///
     /// In the directory of `jeroboam setup`, this also renews the API's certificate and its CA. All keys of
     /// members and CAs stay, so the members can get their files in any order, and need no restart.
+    /// The exit status is 1 if one could not be renewed; the others still are.
     Renew {
         /// The CA's directory
         #[arg(long, default_value = "pki", value_name = "DIR")]
@@ -166,7 +167,7 @@ fn warn_if_shortened(dir: &Path, valid: Duration) {
     let now_s = certificates::now_s();
     if ca.until_s < now_s.saturating_add_unsigned(valid.as_secs()) {
         jeroboam_client::note!(
-            "jeroboam: warning: no certificate outlasts the CA, which {}; `jeroboam pki renew` extends it",
+            "jeroboam: warning: no certificate outlasts the CA, which {}; see `jeroboam pki renew`",
             ca.describe(now_s)
         );
     }
@@ -182,10 +183,18 @@ fn renew(dir: &Path, policy: Policy, output: Output) -> Result<(), Error> {
     let mut notes = String::new();
     for Outcome { file, renewed, expires, note, .. } in &outcomes {
         let renewed = if *renewed { "yes" } else { "no" };
-        rows.add_row([&file.display().to_string(), renewed, &expires.to_string()]);
+        rows.add_row([
+            &file.display().to_string(),
+            renewed,
+            &expires.map_or_else(|| "-".to_owned(), |time| time.to_string()),
+        ]);
         notes.extend(note.iter().map(|note| format!("{}: {note}\n", file.display())));
     }
-    Ok(output.print(&outcomes, &(text(&rows) + &notes))?)
+    output.print(&outcomes, &(text(&rows) + &notes))?;
+    match outcomes.iter().filter(|outcome| outcome.failed).count() {
+        0 => Ok(()),
+        count => Err(Error::Certificates(format!("certificates that could not be renewed: {count}"))),
+    }
 }
 
 fn member_directories(dir: &PathBuf) -> Vec<PathBuf> {

@@ -41,9 +41,10 @@ pub(super) enum Secrets {
     },
     /// Write the master keys of the running local member to their file, after that was deleted or damaged
     ///
-    /// Other keys in the file stay. A file that cannot be read is kept as FILE.damaged.
+    /// Other keys in the file stay. The member's own file is kept as FILE.damaged if it cannot be read; another
+    /// such file is refused.
     WriteBack {
-        /// Write them to this file instead
+        /// Write them to this file, with your own rights instead of the member's
         #[arg(value_name = "FILE")]
         file: Option<PathBuf>,
     },

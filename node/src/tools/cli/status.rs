@@ -32,7 +32,9 @@ impl Status {
         if self.json {
             let mut document = serde_json::json!(report);
             document["health"] = serde_json::json!(report.health());
-            document["can_restart"] = report.can_restart().into();
+            let obstacles = report.restart_obstacles();
+            document["can_restart"] = obstacles.is_empty().into();
+            document["restart_obstacles"] = serde_json::json!(obstacles);
             document["tolerated_failures"] = report.tolerated_failures().into();
             return Ok(print(&(document.to_string() + "\n"))?);
         }

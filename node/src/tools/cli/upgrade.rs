@@ -43,7 +43,9 @@ fn status(common: &Common, output: Output) -> Result<(), Error> {
     let mut rows = table(&["MEMBER", "NAME", "PROGRAM", "STATE"]);
     for member in report.members.iter().filter(|member| member.role != "invited") {
         let current = !upgrade.outdated_members.contains(&member.number);
-        let state = coloured(if current { "up to date" } else { "needs upgrade" }, current);
+        let state = if current { "up to date" } else { "needs upgrade" };
+        let silence = if member.reachable { "" } else { ", does not respond" };
+        let state = coloured(&format!("{state}{silence}"), current && member.reachable);
         rows.add_row(vec![
             member.number.to_string().into(),
             member.name.clone().into(),

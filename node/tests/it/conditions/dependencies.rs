@@ -95,7 +95,10 @@ fn files_of_the_next_start(site: &mut Site, number: u64) {
         });
         site.await_no_condition();
     }
-    without(&site.file(number, "credential"), || drop(site.expect(number, "alarm", "next_start", "")));
+    without(&site.file(number, "credential"), || {
+        site.expect(number, "alarm", "next_start", "");
+        assert_eq!(site.status(number)["restart_obstacles"], serde_json::json!(["next_start"]));
+    });
 }
 
 fn forgotten_reload(site: &mut Site, number: u64) {

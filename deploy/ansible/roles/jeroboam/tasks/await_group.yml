@@ -1,14 +1,16 @@
 ---
 - name: Wait for a healthy group
   block:
-    # Not every alarm counts, because this run may be its remedy. Members up to 0.3.0 report only their health.
+    # A member that would not start with its present files is no obstacle, because this run replaces them.
+    # The command of 0.3.0 and earlier reports only the health.
     - name: Wait until every member is ready
       ansible.builtin.command: "{{ jeroboam_cli }} status --json"
       changed_when: false
       register: jeroboam_health
       until: >-
         jeroboam_health.rc == 0
-        and (jeroboam_health.stdout | from_json).can_restart | default((jeroboam_health.stdout | from_json).health == 'healthy')
+        and ((jeroboam_health.stdout | from_json).health == 'healthy'
+        or (jeroboam_health.stdout | from_json).restart_obstacles | default(['alarm']) | difference(['next_start']) | length == 0)
       retries: "{{ jeroboam_retries }}"
       delay: 2
   rescue:

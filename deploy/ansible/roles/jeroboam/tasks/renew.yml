@@ -13,7 +13,9 @@
   delegate_to: localhost
   become: false
   register: jeroboam_renewal
-  changed_when: jeroboam_renewal.rc == 0 and jeroboam_renewal.stdout | from_json | selectattr('renewed') | list | length > 0
+  # One that cannot be renewed, such as a former member's, gets a note and must not keep the others from theirs.
+  failed_when: jeroboam_renewal.stdout == ''
+  changed_when: jeroboam_renewal.stdout != '' and jeroboam_renewal.stdout | from_json | selectattr('renewed') | list | length > 0
 
 - name: Show what is left to do
   ansible.builtin.debug:
