@@ -393,9 +393,11 @@ async fn an_ignored_label_of_the_template_stays_without_effect_through_upgrades(
         site.await_update().await;
         assert_eq!(in_effect(&site).await.0[RANGES], "198.51.100.0/24", "{name}");
     }
-    site.change("PATCH ", &json!([{"op": "add", "path": "/labels/team", "value": "shop"}])).await.is(202);
-    site.await_update().await;
-    assert_eq!(in_effect(&site).await.0[RANGES], "198.51.100.0/24", "another change keeps the ranges");
+    // Otherwise the next change would take the label for removed by the tenant, and end those ranges.
+    let reading = site.server.handle.read(Consistency::Linearizable, soon()).await.unwrap();
+    let id = MagnumCluster::UUID.parse::<uuid::Uuid>().unwrap().into();
+    let cluster = model::cluster::query::by_id(&*reading.view, id).unwrap().unwrap();
+    assert!(cluster.adoption.unwrap().ignored.unwrap().is_empty());
 }
 
 #[tokio::test]

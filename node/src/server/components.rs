@@ -22,7 +22,7 @@ use crate::{
     },
     listeners::{autoscaler, tls::Tls},
     server::{
-        audit, barbican, discovery, identity,
+        audit, backup, barbican, discovery, identity,
         telemetry::otlp::{self, Exporter},
     },
 };
@@ -49,9 +49,11 @@ impl Components {
         let tls = config.api.tls.as_ref().map(|tls| Tls::load(&tls.certificate, &tls.key)).transpose()?;
         let autoscaler_tls = config.autoscaler.as_ref().map(autoscaler::load_tls).transpose()?;
         let (tracer, exporter) = otlp::tracer(config.tracing.as_ref(), platform)?;
-        // These two are built again later: the sinks once the group is known, and the session by a start
-        // only.
+        // These are built again later: the sinks once the group is known, and the others by a start only.
         audit::sinks(&config.audit, &config.member.name, Uuid::nil(), &Reported::default())?;
+        if let Some(bucket) = config.backup.as_ref().and_then(|schedule| schedule.bucket.as_ref()) {
+            backup::Bucket::open(bucket)?;
+        }
         if let Some(keystone) = &config.keystone {
             identity::session(keystone)?;
         }

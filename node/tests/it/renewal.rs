@@ -39,8 +39,9 @@ fn a_group_whose_certificates_and_ca_have_expired_is_told_so_and_works_again_aft
         member.stop();
     }
     assert_eq!(renew(directory.path(), &["--force", "--valid", "1s", "--ca-valid", "1s"]), all);
-    let pki = directory.path().join("pki");
-    wait_until("they have expired", || !verifies(&pki.join("ca.pem"), &pki.join("member-1/member.pem")));
+    // A certificate is still valid in its last second, and a connection from then would stay.
+    let expired_ms = OsWallClock.now_ms() + 2000;
+    wait_until("they have expired", || OsWallClock.now_ms() > expired_ms);
     first.start(&[]);
     second.start(&[]);
     wait_until("the status names the cause", || {

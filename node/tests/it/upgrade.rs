@@ -43,7 +43,7 @@ async fn the_version_is_held_until_all_members_are_upgraded_and_the_operator_fin
         serde_json::from_str(&group.command(3, &["upgrade", "status", "--json"]).await.unwrap()).unwrap();
     assert_eq!(
         status,
-        json!({"cluster_version": FIRST, "supported_version": VERSION, "outdated_members": []})
+        json!({"cluster_version": FIRST, "supported_version": VERSION, "outdated_members": [], "affected_templates": []})
     );
 
     let raised = group.command(2, &["upgrade", "finalize"]).await.unwrap();

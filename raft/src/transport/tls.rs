@@ -105,6 +105,10 @@ impl PeerTls {
     pub(crate) fn warn_of_refusal(&self, member: MemberId, error: &std::io::Error) {
         let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
         let Some(cause @ rustls::Error::InvalidCertificate(_)) = cause else { return };
+        // A probe dials a number that no member has, to learn the name from the refusal.
+        if member == MemberId(0) {
+            return;
+        }
         let mut last = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
         if last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *last = Some(Instant::now());

@@ -121,9 +121,11 @@ pub(crate) fn renew(directory: &Path, policy: Policy) -> Result<Vec<Outcome>, Er
     } else {
         Outcome::new(&path, extended.is_some())
     }];
+    // The members need new files then anyway.
+    let for_members = Policy { force: policy.force || extended.is_some(), ..policy };
     for member in member_directories(directory) {
         let path = member.join(CERTIFICATE);
-        outcomes.push(match renew_member(&member, &ca, policy) {
+        outcomes.push(match renew_member(&member, &ca, for_members) {
             Ok(renewed) => Outcome::new(&path, renewed),
             Err(error) => Outcome::failure(&path, error),
         });
@@ -206,7 +208,7 @@ fn renew_api(site: &Path, policy: Policy) -> Result<Vec<Outcome>, Error> {
         note: extended.is_some().then(|| note.to_owned()),
         ..Outcome::new(&shown, extended.is_some())
     };
-    let is_due = policy.is_due(validity);
+    let is_due = extended.is_some() || policy.is_due(validity);
     if is_due {
         let ca = extended.unwrap_or(ca);
         let issued = ca.issue_server(&policy.request(&path, &pem)?).map_err(failed(&what))?;

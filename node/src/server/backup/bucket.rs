@@ -8,19 +8,17 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use http::{Method, Request, StatusCode, header};
 use openstack_client::{HttpResponse, HttpTransport, Limits, Transport as _};
 use rusty_s3::{Credentials, S3Action as _, UrlStyle};
-use tokio::time::timeout;
 use tokio_util::io::ReaderStream;
 
 use crate::base::config::{self, BackupBucket};
 
 const SERVICE: &str = "S3";
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(900);
-const UPLOAD_TIMEOUT: Duration = Duration::from_hours(1);
 const CHUNK_BYTES: usize = 256 << 10;
 
 /// An existing bucket, addressed by path.
 #[derive(Debug)]
-pub(super) struct Bucket {
+pub(crate) struct Bucket {
     bucket: rusty_s3::Bucket,
     credentials: Credentials,
     transport: HttpTransport,
@@ -28,7 +26,7 @@ pub(super) struct Bucket {
 
 impl Bucket {
     /// Makes no call.
-    pub(super) fn open(settings: &BackupBucket) -> Result<Self, config::Error> {
+    pub(crate) fn open(settings: &BackupBucket) -> Result<Self, config::Error> {
         let invalid = |error: &dyn std::fmt::Display| config::Error(format!("backup.s3_bucket: {error}"));
         let config::Bucket { endpoint, name, region, access_key, secret_key } = settings.bucket.clone();
         let endpoint = endpoint.parse().map_err(|error| invalid(&error))?;
@@ -42,6 +40,7 @@ impl Bucket {
     }
 
     /// Uploads a file, unless the bucket has it. S3 shows an object only once it is complete.
+    /// The caller limits the time.
     pub(super) async fn copy(&self, path: &Path) -> Result<()> {
         let name = object_name(path)?;
         let head = self.bucket.head_object(Some(&self.credentials), name).sign(SIGNATURE_LIFETIME);
@@ -55,8 +54,7 @@ impl Bucket {
         let body = chunks.map_err(|error| openstack_client::Error::Settings(error.to_string())).boxed();
         let url = self.bucket.put_object(Some(&self.credentials), name).sign(SIGNATURE_LIFETIME);
         let request = Request::put(url.as_str()).header(header::CONTENT_LENGTH, length).body(body)?;
-        let upload = timeout(UPLOAD_TIMEOUT, self.transport.upload(SERVICE, request));
-        require_success(&upload.await.context("the upload has timed out")??, "write an object")
+        require_success(&self.transport.upload(SERVICE, request).await?, "write an object")
     }
 
     /// Deletes the copy of a file, if there is one.

@@ -27,6 +27,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+pub(crate) use bucket::Bucket;
 pub(crate) use file::{Reserve, Target};
 pub(crate) use schedule::Scheduler;
 pub(crate) use state::{BackupAge, ScheduleState};

@@ -15,8 +15,9 @@ use std::{
     time::Duration,
 };
 
+use anyhow::Context as _;
 use jiff::{Timestamp, civil::DateTime, tz::Offset};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{Backups, ScheduleState, Target, blocking, bucket::Bucket, file::PARTIAL};
@@ -27,6 +28,9 @@ use crate::base::{
 
 /// The delay after a failure, unless the interval is shorter.
 const RETRY_DELAY: Duration = Duration::from_secs(300);
+
+/// The longest that a slow bucket holds up the next backup. A later round goes on with the missing files.
+const COPY_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// The shortest pause between two backups, which also keeps their names apart.
 const MIN_PAUSE: Duration = Duration::from_secs(1);
@@ -99,7 +103,8 @@ impl Scheduler {
     async fn copy_and_wait(&self, delay: Duration) {
         let due = Instant::now() + delay;
         while let Some(bucket) = &self.bucket {
-            let error = self.copy(bucket).await.err().map(|error| one_line(&error));
+            let copied = timeout(COPY_TIMEOUT, self.copy(bucket)).await.context("the uploads have timed out");
+            let error = copied.flatten().err().map(|error| one_line(&error));
             self.state.copy_error.set(error.clone());
             let Some(reason) = error else { break };
             self.state.metrics.failures.inc();

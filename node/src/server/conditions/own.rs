@@ -87,7 +87,9 @@ impl Conditions {
         let mut refused = self.refused_files();
         // A key that opens nothing needs no saving.
         refused.retain(|condition| master_key.is_none() || condition.kind != kind::KEY_ONLY_IN_MEMORY.0);
-        let mut own = Vec::from_iter(self.configured.iter().cloned());
+        // The members share one store, so its absence is the group's.
+        let (mut all, mut own): (Vec<_>, Vec<_>) =
+            self.configured.iter().cloned().partition(|condition| condition.kind == kind::NO_SNAPSHOTS.0);
         let checked = self.checked();
         own.extend(checked.certificates.iter().filter_map(|certificate| certificate.condition(now_s())));
         // The more specific condition has the better remedy.
@@ -97,7 +99,7 @@ impl Conditions {
         own.extend(refused);
         own.extend(self.failing_tasks());
         own.extend(self.disk_space());
-        let mut all = Vec::from_iter(own.into_iter().map(|condition| condition.on(member)));
+        all.extend(own.into_iter().map(|condition| condition.on(member)));
         all.extend(master_key);
         all.extend(self.other_group().flatten());
         all.extend(self.sources.handle.status().alarms().iter().map(|alarm| raft_alarm(alarm)));

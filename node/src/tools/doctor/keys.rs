@@ -28,8 +28,8 @@ impl Known {
                 "do not restart this member: it has the key only in memory. Run `jeroboam secrets write-back`"
             }
             Some("") => {
-                "set secrets.key_file to the other members' key, and restart; if none has one, `jeroboam pki key \
-                 FILE` creates one"
+                "set secrets.key_file to the other members' key, and restart; if none has one, jeroboam pki key \
+                 FILE creates one"
             }
             _ => {
                 "copy the key file from another member or from its backup, and restart no other member before that; \

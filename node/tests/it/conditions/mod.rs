@@ -157,7 +157,7 @@ impl Site {
     fn expect(&self, number: u64, severity: &str, kind: &str, subject: &str) -> Value {
         let is_it = |condition: &&Value| {
             let fields = ["severity", "kind", "subject"].map(|field| &condition[field]);
-            fields == [severity, kind, subject] && condition["member"] == number
+            fields == [severity, kind, subject] && (condition["member"] == number || kind == "no_snapshots")
         };
         let find = |status: &Value| status["conditions"].as_array()?.iter().find(is_it).cloned();
         let what = format!("the {severity} {kind} {subject} of member {number}");

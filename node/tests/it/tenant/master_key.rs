@@ -140,7 +140,7 @@ fn a_member_without_a_key_gives_its_clusters_back_to_one_with_it() {
     assert_eq!(keyless.stop(), Some(0));
     keyless.set("secrets.key_file", "");
     keyless.start(&["--set=cluster.promote=false"]);
-    keyless.status_with("another member's key, and restart it");
+    keyless.status_with("from another member or from your copy, and restart it");
     for (command, owner) in [("drain", 2), ("undrain", 1)] {
         said(&rotation.voter().ask(&["member", command, "1"]));
         wait_until("one member owns all", || rotation.owned_by(owner) == 6);

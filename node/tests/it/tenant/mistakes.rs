@@ -21,8 +21,12 @@ fn assert_warns(tenant: &Tenant, line: &str, warning: &str) {
 fn likely_mistakes_are_named_and_stop_no_script() {
     let tenant = Tenant::with_mocks(1);
     let warns = |line: &str, warning: &str| assert_warns(&tenant, line, warning);
-    assert_eq!(tenant.json(&format!("{DOCKER} --label a=1,2,b=3"))["labels"], json!({"a": "1,2", "b": "3"}));
-    warns("cluster create web -t docker --label c=4,ingress_controller=nginx", "label ingress_controller");
+    assert_eq!(tenant.json(&format!("{DOCKER} --label a=1,2,b=3"))["labels"], json!({"a": "1,2,b=3"}));
+    warns("cluster create new -t docker --label a=1,b=3 --plan", "b is part of the value of a");
+    warns(
+        "cluster create web -t docker --label etcd_tag=,ingress_controller=nginx",
+        "label ingress_controller",
+    );
     warns("cluster create new -t docker --label ingress_controller=nginx --plan", "label ingress_controller");
     warns("cluster show web", "label ingress_controller");
     warns("cluster create web -t docker --plan", "a cluster named web already exists");
