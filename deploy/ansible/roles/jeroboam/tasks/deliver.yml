@@ -38,3 +38,17 @@
         mode: "0600"
       delegate_to: "{{ jeroboam_holder.item }}"
       when: jeroboam_issued[0].expires > jeroboam_ends[jeroboam_issued[0].name]
+
+    # The host's own turn may come much later, after the restarts of the others.
+    - name: Copy the API's certificate
+      ansible.builtin.copy:
+        src: "{{ item.file }}"
+        dest: /etc/jeroboam/
+        owner: root
+        group: jeroboam
+        mode: "0640"
+      delegate_to: "{{ jeroboam_holder.item }}"
+      loop: "{{ jeroboam_renewal.stdout | from_json | selectattr('renewed') | selectattr('file', 'search', '/etc/api[.]pem$') | list }}"
+      loop_control:
+        label: api.pem
+      diff: false
