@@ -71,7 +71,8 @@ impl Certificate {
 
 fn validity(subject: &str, path: &Path) -> Option<Validity> {
     let pem = read_certificates(path).ok()?;
-    if subject == PEER_CA { Validity::of_authorities(&pem).pop() } else { Validity::of_chain(&pem) }
+    // The first peer CA is the one that signs. The others are only trusted, whatever their periods.
+    if subject == PEER_CA { Validity::of(&pem) } else { Validity::of_chain(&pem) }
 }
 
 const PEER: &str = "peer.tls_dir/member.pem";
