@@ -37,6 +37,8 @@ const LEFT_OUT: &[&str] = &[
     "runbook.md#JeroboamStateDiverged",
     // `cargo xtask test-setup` runs them.
     "setup.md",
+    // The tests `conditions` and `tenant::master_key` in node/tests run both procedures.
+    "operations.md#A missing master key",
     // They need Kubernetes, or Keystone and Barbican.
     "helm.md",
     "security.md#The encryption key in Barbican",
