@@ -24,7 +24,7 @@ const CRATES: &str = "adoption api certificates conductor drivers_attach drivers
 pub(super) struct Filter {
     /// The directives, with the library's names for levels.
     pub(super) directives: String,
-    /// The targets that have a level but match nothing. They do no harm, so they are only reported.
+    /// The words that are neither a level nor a target. They have no effect, and are reported.
     pub(super) unknown_targets: Vec<String>,
 }
 
@@ -33,6 +33,7 @@ pub(super) struct Filter {
 pub(super) fn read(text: &str) -> Result<Filter, String> {
     let mut directives = Vec::new();
     let mut unknown_targets = Vec::new();
+    let mut has_unknown_word = false;
     for directive in text.split(',').map(str::trim) {
         match directive.rsplit_once('=') {
             // A span's fields have commas and equals signs of their own.
@@ -46,17 +47,17 @@ pub(super) fn read(text: &str) -> Result<Filter, String> {
             None if LevelFilter::from_str(own_level(directive)).is_ok() || is_target(directive) => {
                 directives.push(own_level(directive).to_owned());
             }
+            // Released versions start with it. A misspelt level must not hide the warning about itself.
             None => {
-                return Err(format!(
-                    "must hold the levels off, error, warn, info, debug or trace, or pairs such as raft=debug, \
-                     not {directive:?}"
-                ));
+                unknown_targets.push(directive.to_owned());
+                has_unknown_word = true;
             }
         }
     }
     // Without a level for all targets, not even a fatal error would be logged.
     if directives.iter().all(|directive| directive.is_empty() || LevelFilter::from_str(directive).is_err()) {
-        directives.insert(0, "error".to_owned());
+        let level = if has_unknown_word { "info" } else { "error" };
+        directives.insert(0, level.to_owned());
     }
     let directives = directives.join(",");
     EnvFilter::try_new(&directives).map_err(|error| error.to_string())?;
@@ -80,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn magnums_levels_work_and_an_unknown_word_is_refused() {
+    fn magnums_levels_work_and_an_unknown_word_is_reported() {
         assert_eq!(read("WARNING, raft=critical").unwrap().directives, "warn,raft=error");
         assert_eq!(
             ["raft", "api=debug", "off"].map(|text| read(text).unwrap().directives),
@@ -89,9 +90,14 @@ mod tests {
         for valid in ["", "3", "info,", "raft", "drivers,node::server=debug", "api[request{id=1}]=debug"] {
             assert_eq!(read(valid).map(|filter| filter.unknown_targets), Ok(Vec::new()), "{valid}");
         }
-        for wrong in ["inof", "inf", "info,verbose", "raft=loud"] {
-            assert!(read(wrong).is_err(), "{wrong}");
+        for (text, directives, word) in
+            [("inof", "info", "inof"), ("inf", "info", "inf"), ("warn,verbose", "warn", "verbose")]
+        {
+            let expected =
+                Filter { directives: directives.to_owned(), unknown_targets: vec![word.to_owned()] };
+            assert_eq!(read(text), Ok(expected));
         }
+        assert!(read("raft=loud").is_err());
         assert_eq!(read("info,rfat=debug").unwrap().unknown_targets, ["rfat"]);
     }
 }

@@ -8,6 +8,7 @@ mod bucket;
 mod cloud;
 mod discovery;
 mod keystone;
+mod log;
 mod lookups;
 mod marathon;
 mod otlp;
@@ -26,8 +27,8 @@ use model::version::Coverage;
 use openstack_client::Password;
 
 use super::{
-    Audit, AuditFile, AuditWebhook, Cluster, Conditions, Conductor, Config, Error, Events, Format, Layers,
-    Log, Member, Peer, Runtime, Secrets, Sources, Stop, log_filter,
+    Audit, AuditFile, AuditWebhook, Cluster, Conditions, Conductor, Config, Error, Events, Layers, Member,
+    Peer, Runtime, Secrets, Stop,
     value::{Value, is_address},
 };
 
@@ -319,32 +320,6 @@ impl<'a> Reader<'a> {
             conductor: self.duration("stop.conductor")?,
             transfer: self.duration("stop.transfer")?,
             raft: self.duration("stop.raft")?,
-        })
-    }
-
-    fn log(&self) -> Result<Log, Error> {
-        let format = match self.text("log.format")? {
-            "human" => Format::Human,
-            "json" => Format::Json,
-            "auto" if std::io::IsTerminal::is_terminal(&std::io::stderr()) => Format::Human,
-            "auto" => Format::Json,
-            other => {
-                return Err(
-                    self.invalid("log.format", &format!("must be human, json or auto, not {other:?}"))
-                );
-            }
-        };
-        let defaults = Layers::load(&Sources::default())?;
-        let defaults = Reader::new(&defaults);
-        // An unset variable of a template gives an empty value.
-        let given =
-            if self.is_set("log.filter")? { self.text("log.filter") } else { defaults.text("log.filter") };
-        let filter = log_filter::read(given?).map_err(|reason| self.invalid("log.filter", &reason))?;
-        Ok(Log {
-            format,
-            filter: filter.directives,
-            unknown_targets: filter.unknown_targets,
-            report_dir: self.path("log.report_dir")?,
         })
     }
 

@@ -1,0 +1,41 @@
+//! `[log]`
+
+use std::io::{IsTerminal as _, stderr};
+
+use super::{Error, Reader};
+use crate::base::config::{Format, Layers, Log, Sources, log_filter};
+
+const FILTER: &str = "log.filter";
+
+impl Reader<'_> {
+    pub(super) fn log(&self) -> Result<Log, Error> {
+        let format = match self.text("log.format")? {
+            "human" => Format::Human,
+            "json" => Format::Json,
+            "auto" if stderr().is_terminal() => Format::Human,
+            "auto" => Format::Json,
+            other => {
+                return Err(
+                    self.invalid("log.format", &format!("must be human, json or auto, not {other:?}"))
+                );
+            }
+        };
+        let filter =
+            log_filter::read(&self.filter_text()?).map_err(|reason| self.invalid(FILTER, &reason))?;
+        Ok(Log {
+            format,
+            filter: filter.directives,
+            unknown_targets: filter.unknown_targets,
+            report_dir: self.path("log.report_dir")?,
+        })
+    }
+
+    fn filter_text(&self) -> Result<String, Error> {
+        if self.is_set(FILTER)? {
+            return Ok(self.text(FILTER)?.to_owned());
+        }
+        // An unset variable of a template gives an empty value.
+        let defaults = Layers::load(&Sources::default())?;
+        Ok(Reader::new(&defaults).text(FILTER)?.to_owned())
+    }
+}
