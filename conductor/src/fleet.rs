@@ -13,7 +13,7 @@ use model::{
     cluster::{self, Cluster},
     command::{FleetAdvance, WaveMember},
     id::ClusterId,
-    nodegroup, template,
+    template,
 };
 use tokio::time::sleep;
 
@@ -95,18 +95,8 @@ fn is_due(
         return Ok(false);
     }
     let Some(driver) = registry.capabilities(&cluster.driver) else { return Ok(true) };
-    let spec = |id| Ok::<_, Fault>(template::query::by_id(view, id)?.unwrap_or_default().spec);
-    let from = spec(cluster.template_id)?;
-    let to = spec(entry.successor.unwrap_or_default())?;
-    let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;
-    let in_effect = cluster.in_effect(&from);
-    let subject = in_effect.subject();
-    let after = cluster.in_effect_after(&from, &to);
-    Ok(driver.maintains_clusters()
-        && driver
-            .check_upgrade(subject, masters)
-            .and(driver.check_template(subject, after.subject()))
-            .is_ok())
+    let to = template::query::by_id(view, entry.successor.unwrap_or_default())?.unwrap_or_default().spec;
+    fleet::driver_can_upgrade(view, driver, cluster, &to)
 }
 
 #[cfg(test)]

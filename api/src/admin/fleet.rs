@@ -14,7 +14,7 @@ use model::{
         skew::{self, KUBE_TAG, KubeVersion},
     },
     command::{FleetSet, WaveMember},
-    nodegroup, operation,
+    operation,
     template::{self, TemplateSpec},
 };
 use schemars::JsonSchema;
@@ -75,16 +75,8 @@ fn is_upgradable(
     cluster: &Cluster,
     to: &TemplateSpec,
 ) -> Result<bool, Error> {
-    let from = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
-    let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;
-    let in_effect = cluster.in_effect(&from);
-    let subject = in_effect.subject();
-    let checked = driver::check(call, &cluster.driver, |driver| {
-        driver
-            .check_upgrade(subject, masters)
-            .and(driver.check_template(subject, cluster.in_effect_after(&from, to).subject()))
-    });
-    Ok(checked.is_ok() && driver::maintains_clusters(call, &cluster.driver))
+    let Some(driver) = driver::capabilities(call, &cluster.driver) else { return Ok(false) };
+    Ok(fleet::driver_can_upgrade(view, driver, cluster, to)?)
 }
 
 async fn response(call: &Call<'_>, view: &(dyn View + Sync)) -> Result<FleetResponse, Error> {

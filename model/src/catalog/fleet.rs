@@ -22,13 +22,14 @@ use crate::{
     },
     command::{ClusterUpgrade, FleetAdvance, FleetSet, WaveMember},
     context::{Abort, CommandResult, Context, check_revision, done_to, refuse},
+    driver::Capabilities,
     event::{EventDraft, Verdict},
     id::{ClusterId, NodeGroupId, TemplateId},
     meta, nodegroup, operation,
     outcome::Class,
     record::{self, Index},
     tables::{Fault, View},
-    template,
+    template::{self, TemplateSpec},
     version::Gate,
 };
 
@@ -277,6 +278,23 @@ pub fn clusters(view: &(impl View + ?Sized), entry: &CatalogEntry) -> Result<Vec
         ids.extend(keys.iter().filter_map(|key| uuid::Uuid::from_slice(key).ok()).map(ClusterId::new));
     }
     Ok(Vec::from_iter(ids))
+}
+
+/// Whether a cluster's driver could upgrade it to the template `to`. Apply does not know the drivers, so the
+/// leader asks this before it proposes a cluster.
+pub fn driver_can_upgrade(
+    view: &dyn View,
+    driver: &dyn Capabilities,
+    cluster: &Cluster,
+    to: &TemplateSpec,
+) -> Result<bool, Fault> {
+    let from = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
+    let masters = nodegroup::query::counts(&nodegroup::query::of_cluster(view, cluster.id)?).masters;
+    let before = cluster.in_effect(&from);
+    let after = cluster.in_effect_after(&from, to);
+    Ok(driver.maintains_clusters()
+        && driver.check_upgrade(before.subject(), masters).is_ok()
+        && driver.check_template(before.subject(), after.subject()).is_ok())
 }
 
 /// Decides whether a cluster may be upgraded at this Unix time. Additional groups with the template's image
