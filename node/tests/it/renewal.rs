@@ -32,6 +32,7 @@ fn a_group_whose_certificates_and_ca_have_expired_is_told_so_and_works_again_aft
     let [mut first, mut second] = pair(directory.path(), true);
     assert_eq!(renew(directory.path(), &[]), [""; 0]);
     let key = fs::read(tls_dir(&first).join("member.key")).unwrap();
+    let first_authority = fs::read_to_string(directory.path().join("pki/ca.pem")).unwrap();
     let all = ["pki/ca.pem", "pki/member-1/member.pem", "pki/member-2/member.pem"];
     for member in [&mut first, &mut second] {
         member.set("peer.tls_reload", "100ms");
@@ -57,6 +58,9 @@ fn a_group_whose_certificates_and_ca_have_expired_is_told_so_and_works_again_aft
     first.status_with(": healthy");
     assert_eq!(fs::read(tls_dir(&first).join("member.key")).unwrap(), key);
     assert_eq!(renew(directory.path(), &[]), [""; 0]);
+    let authority = fs::read_to_string(directory.path().join("pki/ca.pem")).unwrap();
+    assert_eq!(authority.matches("BEGIN CERTIFICATE").count(), 2, "the newest and the first");
+    assert!(authority.ends_with(&first_authority));
 }
 
 #[test]

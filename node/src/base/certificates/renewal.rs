@@ -110,8 +110,10 @@ pub(crate) fn renew(directory: &Path, policy: Policy) -> Result<Vec<Outcome>, Er
     let ca = load_ca(directory)?;
     let extended = policy.extend(&path, &ca)?;
     if let Some(new) = &extended {
-        // The former certificate stays, because the Ansible role recognizes a site's members by it.
-        replace(&path, &[new.certificate_pem(), ca.certificate_pem()].concat())?;
+        // The Ansible role recognizes a site's members by the first certificate that the CA ever had.
+        let former = ca.certificate_pem();
+        let first = blocks(former).filter(|block| new.is_issuer_of(block).unwrap_or(false)).last();
+        replace(&path, &format!("{}{}\n", with_renewed(former, new), first.unwrap_or(former).trim()))?;
     }
     let ca = load_ca(directory)?;
     let mut outcomes = vec![if extended.is_none() && policy.ends_early(&ca) {
@@ -223,10 +225,13 @@ pub(crate) fn load_api_ca(path: &Path) -> Result<CertificateAuthority, Error> {
         .map_err(failed(&path.display().to_string()))
 }
 
+fn blocks(bundle: &str) -> impl Iterator<Item = &str> {
+    bundle.split_inclusive("-----END CERTIFICATE-----")
+}
+
 /// Returns a file of CAs with `new` in place of its former certificates.
 fn with_renewed(bundle: &str, new: &CertificateAuthority) -> String {
-    let blocks = bundle.split_inclusive("-----END CERTIFICATE-----");
-    let others = blocks.filter(|block| !new.is_issuer_of(block).unwrap_or(false));
+    let others = blocks(bundle).filter(|block| !new.is_issuer_of(block).unwrap_or(false));
     let mut text = new.certificate_pem().to_owned();
     text.extend(others.map(str::trim).filter(|block| !block.is_empty()).flat_map(|block| [block, "\n"]));
     text
