@@ -11,7 +11,7 @@ use std::{
     fs,
     io::{self, ErrorKind},
     os::unix::fs::DirBuilderExt as _,
-    path::{Path, PathBuf},
+    path::PathBuf,
     time::Duration,
 };
 
@@ -121,17 +121,12 @@ impl Scheduler {
         let files = self.files.clone();
         // The backup itself reports an unreadable directory.
         let all = blocking(move || files.list()).await.unwrap_or_default();
-        let (outdated, kept) = all.split_at(all.len().saturating_sub(self.files.keep));
-        for (_, path) in kept.iter().rev() {
+        let newest = Timestamp::from_second(self.state.metrics.last_success.get()).unwrap_or_default();
+        let Retention { kept, outdated } = Retention::of(all, newest, self.files.keep);
+        for path in &kept {
             bucket.copy(path).await?;
         }
-        let newest_s = self.state.metrics.last_success.get();
-        for (created, path) in outdated {
-            // After the clock has gone back, the newest backup's name is not the last.
-            if created.as_second() == newest_s {
-                bucket.copy(path).await?;
-                continue;
-            }
+        for path in &outdated {
             bucket.delete(path).await?;
             tokio::fs::remove_file(path).await?;
         }
@@ -142,11 +137,13 @@ impl Scheduler {
     /// backup that follows.
     async fn first_delay(&self) -> Duration {
         let files = self.files.clone();
-        let Some((newest, _)) = blocking(move || files.list()).await.unwrap_or_default().pop() else {
+        let all = blocking(move || files.list()).await.unwrap_or_default();
+        let now = timestamp(self.backups.handle.platform().wall.now_ms());
+        // A file from before the clock went back has no known age.
+        let Some((newest, _)) = all.into_iter().rfind(|(created, _)| *created <= now) else {
             return Duration::ZERO;
         };
         self.state.metrics.last_success.set(newest.as_second());
-        let now = timestamp(self.backups.handle.platform().wall.now_ms());
         self.interval.saturating_sub(now.duration_since(newest).try_into().unwrap_or_default())
     }
 
@@ -185,7 +182,7 @@ impl Scheduler {
         );
         let keep = self.files.keep * if self.bucket.is_some() { 2 } else { 1 };
         let files = Files { keep, ..self.files.clone() };
-        if let Err(error) = blocking(move || files.prune(&path)).await {
+        if let Err(error) = blocking(move || files.prune(created)).await {
             self.state.metrics.failures.inc();
             tracing::error!(reason = one_line(&error), "failed to remove old backups");
         }
@@ -247,14 +244,30 @@ impl Files {
         Target::create(&self.path(created), false)
     }
 
-    /// Removes the oldest backups, but never `newest`: after the clock has gone back, its name is not the
-    /// last.
-    fn prune(&self, newest: &Path) -> io::Result<()> {
-        let others = self.list()?.into_iter().rev().filter(|(_, path)| path != newest);
-        for (_, path) in others.skip(self.keep.saturating_sub(1)) {
-            fs::remove_file(path)?;
+    /// Removes the outdated backups. `newest` is the time of the one that was just saved.
+    fn prune(&self, newest: Timestamp) -> io::Result<()> {
+        Retention::of(self.list()?, newest, self.keep).outdated.into_iter().try_for_each(fs::remove_file)
+    }
+}
+
+/// A member's backups, divided by whether they stay.
+struct Retention {
+    kept: Vec<PathBuf>,
+    outdated: Vec<PathBuf>,
+}
+
+impl Retention {
+    /// Keeps the last `keep` of a list that is sorted by time. After the clock has gone back, some files are
+    /// dated after `newest`. Those count separately, or they would displace every later backup but one.
+    fn of(mut all: Vec<(Timestamp, PathBuf)>, newest: Timestamp, keep: usize) -> Self {
+        let later = all.split_off(all.partition_point(|(created, _)| *created <= newest));
+        let mut retention = Self { kept: Vec::new(), outdated: Vec::new() };
+        for files in [all, later] {
+            let mut newest_first = files.into_iter().rev().map(|(_, path)| path);
+            retention.kept.extend(newest_first.by_ref().take(keep));
+            retention.outdated.extend(newest_first);
         }
-        Ok(())
+        retention
     }
 }
 
@@ -273,14 +286,14 @@ mod tests {
             fs::write(directory.path().join(name), "").unwrap();
         }
         // The clock has gone back before the last backup.
-        for second in [7, 8, 9, 1] {
+        for second in [7, 8, 9, 1, 2, 3] {
             files.create(timestamp(second * 1000)).unwrap().finish().unwrap();
         }
-        files.prune(&files.path(timestamp(1000))).unwrap();
+        files.prune(timestamp(3000)).unwrap();
         let mut names = files.names().unwrap();
         names.retain(|name| !foreign.contains(&name.as_str()));
         names.sort();
-        assert_eq!(names, ["jeroboam-g-1-19700101T000001Z.backup", "jeroboam-g-1-19700101T000009Z.backup"]);
-        assert_eq!(files.names().unwrap().len(), foreign.len() + 2);
+        assert_eq!(names, [2, 3, 8, 9].map(|second| format!("jeroboam-g-1-19700101T00000{second}Z.backup")));
+        assert_eq!(files.names().unwrap().len(), foreign.len() + 4);
     }
 }
