@@ -5,13 +5,11 @@ use std::{
     fs,
     os::unix::fs::MetadataExt as _,
     path::Path,
-    sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
 use serde_json::Value;
-use testkit::backend::listener::{self, Listener};
+use testkit::backend::s3::S3;
 
 use crate::{
     Member, complaint, get,
@@ -166,25 +164,6 @@ fn schedule_keeps_the_newest_files_and_reports_them() {
     assert_eq!(json(&member, &["backup", "verify", kept.to_str().unwrap()])["member"], 1);
 }
 
-type Objects = Arc<Mutex<Option<BTreeMap<String, Bytes>>>>;
-
-/// Starts a bucket, which fails while it has no map.
-fn bucket(objects: Objects) -> Listener {
-    let serve = move |head: http::request::Parts, body: Bytes| {
-        assert!(head.uri.query().unwrap().contains("X-Amz-Credential=access"));
-        let name = head.uri.path().strip_prefix("/bucket/").unwrap().to_owned();
-        let found = objects.lock().unwrap().as_mut().map(|objects| match head.method.as_str() {
-            "PUT" => objects.insert(name, body).is_none(),
-            "DELETE" => objects.remove(&name).is_some(),
-            _ => objects.contains_key(&name),
-        });
-        let mut response = listener::whole("text/plain", Bytes::new());
-        *response.status_mut() = found.map_or(503, |found| if found { 200 } else { 404 }).try_into().unwrap();
-        async { Ok(response) }
-    };
-    block_on(async { Listener::start(([127, 0, 0, 1], 0).into(), serve) }).unwrap()
-}
-
 #[test]
 fn a_bucket_mirrors_the_schedule_and_both_failures_are_conditions() {
     let directory = tempfile::tempdir().unwrap();
@@ -192,8 +171,8 @@ fn a_bucket_mirrors_the_schedule_and_both_failures_are_conditions() {
     fs::create_dir(&disk).unwrap();
     let secret = directory.path().join("secret");
     fs::write(&secret, "secret").unwrap();
-    let objects = Objects::new(Mutex::new(Some(BTreeMap::new())));
-    let bucket = bucket(objects.clone());
+    let bucket = block_on(async { S3::start() }).unwrap();
+    bucket.buckets(|buckets| buckets.all.insert("bucket".to_owned(), BTreeMap::new()));
     let mut member = Member::new(directory.path());
     member.start(&BOOTSTRAP);
     member.status_with("warning: no member takes scheduled backups; ");
@@ -202,7 +181,7 @@ fn a_bucket_mirrors_the_schedule_and_both_failures_are_conditions() {
     member.set("backup.s3_bucket", &format!("{}/bucket", bucket.url()));
     member.set("backup.s3_secret_key_file", secret.to_str().unwrap());
     member.start(&["--set=backup.interval=1s", "--set=backup.keep=2", "--set=backup.s3_access_key=access"]);
-    let stored = || objects.lock().unwrap().clone().unwrap();
+    let stored = || bucket.buckets(|buckets| buckets.all["bucket"].clone());
     wait_until("there is a copy", || !stored().is_empty());
     let (oldest, bytes) = stored().pop_first().unwrap();
     let copy = directory.path().join("copy");
@@ -210,9 +189,10 @@ fn a_bucket_mirrors_the_schedule_and_both_failures_are_conditions() {
     said(&crate::run(&["backup", "verify", copy.to_str().unwrap()]));
     wait_until("the oldest copy is gone", || stored().len() == 2 && !stored().contains_key(&oldest));
 
-    let before = objects.lock().unwrap().take();
+    assert_eq!(bucket.buckets(|buckets| buckets.access_key.clone()), "access");
+    bucket.buckets(|buckets| buckets.failure = Some(http::StatusCode::SERVICE_UNAVAILABLE));
     member.status_with("warning: on member 1, the bucket for backups is not up to date: ");
-    *objects.lock().unwrap() = before;
+    bucket.buckets(|buckets| buckets.failure = None);
     wait_until("the copies resume", || !member.status().contains("bucket"));
 
     fs::rename(&disk, directory.path().join("unmounted")).unwrap();

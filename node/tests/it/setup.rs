@@ -15,6 +15,7 @@ use tempfile::TempDir;
 use testkit::backend::{
     Backend,
     cloud::{PASSWORD, Quirk, REGION, Service},
+    s3::S3,
 };
 
 use crate::{Member, complaint, group::wait_until, jeroboam, member::block_on, said};
@@ -180,6 +181,51 @@ fn two_runs_lead_to_a_template_and_a_third_changes_nothing() {
     for public in ["site/api-ca.pem", "site/etc/node-ca.pem"] {
         assert!(!fs::read_to_string(site.path(public)).unwrap().contains("KEY-----"), "{public}");
     }
+}
+
+fn with_swift(site: &Site) -> S3 {
+    let s3 = block_on(async { S3::start() }).unwrap();
+    site.backend.cloud(|cloud| cloud.object_store = Some(format!("{}/v1/AUTH_admin", s3.url())));
+    s3
+}
+
+#[test]
+fn an_object_store_gets_the_snapshots_and_the_backups() {
+    let mut site = Site::new();
+    let s3 = with_swift(&site);
+    let plan = site.run(&format!("{} --plan", site.first_options()));
+    assert!(s3.buckets(|buckets| buckets.all.is_empty()));
+    let report = site.run(&site.first_options());
+    assert_eq!((&report["actions"], &report["warnings"]), (&plan["actions"], &json!([])));
+    assert!(!report["notes"].to_string().contains("snapshots"), "{report}");
+
+    // As after a kill before the last file.
+    let configuration = site.path("site/etc/jeroboam.toml");
+    let whole = fs::read_to_string(&configuration).unwrap();
+    fs::remove_file(&configuration).unwrap();
+    site.run("");
+    assert_eq!(fs::read_to_string(&configuration).unwrap(), whole);
+    let [credential] = &site.list("credentials")[..] else { panic!("there must be one credential") };
+    let key: Value = serde_json::from_str(credential["blob"].as_str().unwrap()).unwrap();
+    assert_eq!(key["secret"], fs::read_to_string(site.path("site/etc/s3.secret")).unwrap());
+
+    site.member.set("backup.directory", site.path("backups").to_str().unwrap());
+    site.start();
+    let sizes = || s3.buckets(|buckets| Vec::from_iter(buckets.all.values().map(BTreeMap::len)));
+    wait_until("a backup is in its bucket", || sizes() == [1, 0]);
+    assert_eq!(key["access"], s3.buckets(|buckets| buckets.access_key.clone()));
+    assert!(!site.member.status().contains("snapshots"));
+}
+
+#[test]
+fn a_store_without_s3_is_reported_and_not_configured() {
+    let site = Site::new();
+    let s3 = with_swift(&site);
+    s3.buckets(|buckets| buckets.failure = Some(http::StatusCode::PRECONDITION_FAILED));
+    let report = site.run(&site.first_options());
+    assert!(report["warnings"][0].as_str().unwrap().contains("412"), "{report}");
+    assert!(report["notes"].to_string().contains("clusters get no etcd snapshots"), "{report}");
+    assert!(!fs::read_to_string(site.path("site/etc/jeroboam.toml")).unwrap().contains(&s3.url()));
 }
 
 #[test]

@@ -14,9 +14,11 @@ use crate::base::config::{self, BackupBucket};
 
 const SERVICE: &str = "S3";
 const SIGNATURE_LIFETIME: Duration = Duration::from_secs(900);
+/// The empty object with which [`Bucket::create`] tries the key.
+const PROBE: &str = "setup-probe";
 const CHUNK_BYTES: usize = 256 << 10;
 
-/// An existing bucket, addressed by path.
+/// A bucket, addressed by path.
 #[derive(Debug)]
 pub(crate) struct Bucket {
     bucket: rusty_s3::Bucket,
@@ -37,6 +39,19 @@ impl Bucket {
             credentials: Credentials::new(access_key, secret_key.expose()),
             transport: HttpTransport::new(Limits::default(), authorities).map_err(|error| invalid(&error))?,
         })
+    }
+
+    /// Creates the bucket unless it exists, and checks that the key can write and delete there.
+    pub(crate) async fn create(&self) -> Result<()> {
+        let url = self.bucket.create_bucket(&self.credentials).sign(SIGNATURE_LIFETIME);
+        let created = self.send(Method::PUT, url.as_str()).await?;
+        // If it is another owner's, the write fails.
+        if created.status != StatusCode::CONFLICT {
+            require_success(&created, "create a bucket")?;
+        }
+        let url = self.bucket.put_object(Some(&self.credentials), PROBE).sign(SIGNATURE_LIFETIME);
+        require_success(&self.send(Method::PUT, url.as_str()).await?, "write an object")?;
+        self.delete(Path::new(PROBE)).await
     }
 
     /// Uploads a file, unless the bucket has it. S3 shows an object only once it is complete.
@@ -69,8 +84,12 @@ impl Bucket {
     }
 
     async fn send(&self, method: Method, url: &str) -> Result<HttpResponse> {
-        let request = Request::builder().method(method).uri(url).body(Bytes::new())?;
-        Ok(self.transport.send(SERVICE, request).await?)
+        let mut request = Request::builder().uri(url);
+        if method == Method::PUT {
+            // S3 refuses it otherwise, and hyper states no length for an empty body.
+            request = request.header(header::CONTENT_LENGTH, 0);
+        }
+        Ok(self.transport.send(SERVICE, request.method(method).body(Bytes::new())?).await?)
     }
 }
 

@@ -50,6 +50,12 @@ impl Entity {
     }
 }
 
+/// The members' user, and its project.
+pub(super) struct Account {
+    pub(super) user: Entity,
+    pub(super) project: Entity,
+}
+
 /// Where a role applies.
 #[derive(Clone, Copy, Debug)]
 enum Place<'a> {
@@ -58,7 +64,8 @@ enum Place<'a> {
     ProjectsOf(&'a Entity),
 }
 
-/// An object in one of Keystone's lists. Only an endpoint has an interface and a URL.
+/// An object in one of Keystone's lists. Only an endpoint has an interface and a URL, and only a credential
+/// has a blob.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct Listed {
@@ -67,6 +74,7 @@ pub(super) struct Listed {
     enabled: Option<bool>,
     pub(super) interface: String,
     pub(super) url: String,
+    pub(super) blob: String,
 }
 
 impl Run<'_> {
@@ -142,7 +150,7 @@ impl Run<'_> {
         Ok(domain)
     }
 
-    pub(super) async fn create_accounts(&self, home: &Entity) -> Result<(), Error> {
+    pub(super) async fn create_accounts(&self, home: &Entity) -> Result<Account, Error> {
         let name = &self.decisions.user;
         let project = self.provide("project", PROJECT, Some(home)).await?;
         let user = self.provide_user(name, home, site::SERVICE_PASSWORD).await?;
@@ -186,7 +194,8 @@ impl Run<'_> {
             )));
         }
         let admin = self.provide_user(TRUSTEE_ADMIN, &trustees, site::TRUSTEE_PASSWORD).await?;
-        self.let_manage(&admin, &trustees).await
+        self.let_manage(&admin, &trustees).await?;
+        Ok(Account { user, project })
     }
 
     async fn note_other_domains(&self, user: &Entity, member: &Entity) -> Result<(), Error> {
@@ -259,7 +268,7 @@ impl Run<'_> {
         }
     }
 
-    fn password(&self, file: &str) -> Result<String, Error> {
+    pub(super) fn password(&self, file: &str) -> Result<String, Error> {
         // As the members read it.
         let password = input::read_password(&self.setup.directory.join(file)).map_err(usage)?;
         Ok(password.to_string())
@@ -281,12 +290,7 @@ impl Run<'_> {
         user.require_enabled("user")?;
         let path = self.setup.directory.join(file);
         let Some(id) = &user.id else {
-            self.write_new(file, || {
-                secrets::Secret::password()
-                    .map(|secret| secret.text().unwrap_or_default().to_owned())
-                    .map_err(usage)
-            })
-            .await?;
+            self.write_new(file, super::new_password).await?;
             let create = async {
                 let fields = json!({"name": name, "domain_id": domain.id, "password": self.password(file)?});
                 match users::create(&self.setup.session, fields).await {

@@ -10,7 +10,7 @@
 //! * A password is stored before its user is created, so a run that was killed can be repeated.
 //! * The catalog names the members only after they have responded.
 //!
-//! Reading order: `choices`, `survey`, `identity`, `site`, `image`, `publish`.
+//! Reading order: `choices`, `survey`, `identity`, `site`, `store`, `image`, `publish`.
 
 mod choices;
 mod disk;
@@ -20,6 +20,7 @@ mod image;
 mod publish;
 mod report;
 mod site;
+mod store;
 mod survey;
 mod tls;
 
@@ -78,8 +79,10 @@ impl Setup {
         }
         run.note_weak_choices();
         let home = run.home_domain(choices.user_domain.as_deref()).await?;
-        run.write_site(&home).await?;
-        run.create_accounts(&home).await?;
+        let has_node_ca = run.write_certificates().await?;
+        let account = run.create_accounts(&home).await?;
+        let store = run.provide_store(&account).await?;
+        run.write_configuration(has_node_ca, &home, store.as_ref()).await?;
         let image = run.provide_image(choices.image.as_deref()).await?;
         let template = match &image {
             Some(image) => Some(run.design_template(&choices, image).await?),
@@ -132,6 +135,11 @@ impl Run<'_> {
     fn note(&self, note: String) {
         self.report.borrow_mut().notes.push(note);
     }
+}
+
+fn new_password() -> Result<String, Error> {
+    let secret = secrets::Secret::password().map_err(usage)?;
+    Ok(secret.text().unwrap_or_default().to_owned())
 }
 
 fn usage(message: impl ToString) -> Error {

@@ -19,6 +19,8 @@ pub(crate) struct Report {
     /// Set while the members do not respond.
     pub(crate) waiting: Option<Waiting>,
     pub(super) notes: Vec<String>,
+    /// The planned actions that have failed, and without which the run could go on.
+    pub(super) warnings: Vec<String>,
 }
 
 /// The part of the setup that needs the members.
@@ -44,7 +46,7 @@ fn list(heading: &str, items: &[String]) -> String {
 
 impl Report {
     pub(super) const fn new(plan: bool, cloud: String) -> Self {
-        Self { plan, cloud, actions: Vec::new(), waiting: None, notes: Vec::new() }
+        Self { plan, cloud, actions: Vec::new(), waiting: None, notes: Vec::new(), warnings: Vec::new() }
     }
 
     pub(crate) fn plan_text(&self) -> String {
@@ -67,8 +69,13 @@ impl Report {
         // A run that has changed something has shown its notes with the plan.
         let done = if count == 0 {
             list("Notes", &self.notes) + "Nothing was changed."
-        } else {
+        } else if self.warnings.is_empty() {
             format!("Done: {count} of {count}.")
+        } else {
+            // A failure adds notes that the plan lacked.
+            let planned = count + self.warnings.len();
+            let remarks = list("Warnings", &self.warnings) + &list("Notes", &self.notes);
+            format!("{remarks}Done: {count} of {planned}.")
         };
         match &self.waiting {
             Some(Waiting { reason, installed_at: Some(port), .. }) => format!(

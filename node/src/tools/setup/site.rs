@@ -11,6 +11,7 @@ use super::{
     Choices, Run,
     choices::{self, AUTOSCALER_PORT, CONFIGURATION, PEER_PORT},
     identity::{Entity, TRUSTEE_ADMIN},
+    store::Store,
     tls, usage,
 };
 use crate::{
@@ -79,7 +80,8 @@ impl Run<'_> {
         self.act(format!("write {}", path.display()), write).await.map(drop)
     }
 
-    pub(super) async fn write_site(&self, home: &Entity) -> Result<(), Error> {
+    /// Returns whether the nodes get a file of CAs.
+    pub(super) async fn write_certificates(&self) -> Result<bool, Error> {
         self.write_peer_certificates().await?;
         let has_api_ca = self.write_api_certificate().await?;
         let cloud = self.setup.cloud_authorities.as_ref();
@@ -107,8 +109,22 @@ impl Run<'_> {
                 || Ok(self.api_authority()?.into_iter().chain(for_nodes.cloned().or_else(first)).collect());
             self.write_new(NODE_CA, content).await?;
         }
-        self.note_missing_protection();
-        self.write_new(CONFIGURATION, || Ok(self.configuration(has_node_ca, home))).await?;
+        Ok(has_node_ca)
+    }
+
+    /// Writes the members' configuration, and the files for Ansible and Kolla.
+    pub(super) async fn write_configuration(
+        &self,
+        has_node_ca: bool,
+        home: &Entity,
+        store: Option<&Store>,
+    ) -> Result<(), Error> {
+        let mut configuration = self.configuration(has_node_ca, home);
+        match store {
+            Some(store) => configuration = store.configure(&configuration),
+            None => self.note_missing_protection(),
+        }
+        self.write_new(CONFIGURATION, || Ok(configuration)).await?;
         let hosts: String =
             self.decisions.members.iter().map(|address| format!("    \"{address}\":\n")).collect();
         self.write_new("inventory.yml", || Ok(format!("---\njeroboam:\n  hosts:\n{hosts}"))).await?;

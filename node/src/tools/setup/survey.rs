@@ -4,7 +4,7 @@ use openstack_client::{Collection, Interface, Session, Target, glance::Image, no
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::{Choices, Run, domains::Domains, failed, usage};
+use super::{Choices, Run, domains::Domains, failed, store, usage};
 use crate::Error;
 
 const REQUIRED: [Target; 3] = [Target::NOVA, Target::NEUTRON, Target::GLANCE];
@@ -27,6 +27,8 @@ pub(super) struct Survey {
     pub(super) domains: Domains,
     pub(super) has_cinder: bool,
     pub(super) has_octavia: bool,
+    /// Where the cloud's object store would have its S3 API.
+    pub(super) s3_url: Option<String>,
 }
 
 /// A flavor's memory and disk.
@@ -84,6 +86,9 @@ impl Survey {
         }
         let has_cinder = has(Target::CINDER);
         let has_octavia = has(Target::OCTAVIA);
+        let endpoint = |kind| token.catalog.endpoint(&[kind], interface, Some(&region));
+        let beside_swift = endpoint("object-store").map(store::s3_beside_swift);
+        let s3_url = endpoint("s3").map(str::to_owned).or(beside_swift);
         let default: DomainResponse =
             session.get(Target::KEYSTONE, "/domains/default").await.map_err(failed)?;
         let default_domain = default.domain.name;
@@ -95,6 +100,7 @@ impl Survey {
             domains: Domains::of(session).await?,
             has_cinder,
             has_octavia,
+            s3_url,
         })
     }
 

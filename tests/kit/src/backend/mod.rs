@@ -35,6 +35,7 @@ pub mod marathon;
 mod masters;
 mod program;
 mod request;
+pub mod s3;
 pub mod script;
 pub mod server;
 mod settings;

@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 
+use super::Cloud;
+
 /// The cloud's region.
 pub const REGION: &str = "RegionOne";
 
@@ -88,7 +90,7 @@ impl Endpoint {
     }
 }
 
-pub(super) fn render(catalog: &[Endpoint], host: &str, project: &str) -> Value {
+pub(super) fn render(cloud: &Cloud, host: &str, project: &str) -> Value {
     let endpoint = |&Endpoint { service, interface, region, reachable }: &Endpoint| {
         let url = format!(
             "http://{}/{}",
@@ -99,8 +101,11 @@ pub(super) fn render(catalog: &[Endpoint], host: &str, project: &str) -> Value {
     };
     let entry = |service: Service| {
         let endpoints: Vec<_> =
-            catalog.iter().filter(|endpoint| endpoint.service == service).map(endpoint).collect();
+            cloud.catalog.iter().filter(|endpoint| endpoint.service == service).map(endpoint).collect();
         (!endpoints.is_empty()).then(|| json!({"type": service.kind(), "endpoints": endpoints}))
     };
-    Service::ALL.into_iter().filter_map(entry).collect()
+    let swift = cloud.object_store.as_ref().map(|url| {
+        json!({"type": "object-store", "endpoints": [{"interface": "public", "region_id": REGION, "url": url}]})
+    });
+    Service::ALL.into_iter().filter_map(entry).chain(swift).collect()
 }

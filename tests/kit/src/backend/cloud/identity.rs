@@ -245,8 +245,7 @@ impl Cloud {
     fn show_token(&self, mut token: Value, request: &CloudRequest) -> Reply {
         let is_scoped = ["project", "domain", "system"].iter().any(|scope| token.get(scope).is_some());
         if is_scoped && request.parameter("nocatalog").is_none() {
-            token["catalog"] =
-                catalog::render(&self.catalog, request.header("host"), text(&token["project"], "id"));
+            token["catalog"] = catalog::render(self, request.header("host"), text(&token["project"], "id"));
         }
         looked(json!({"token": token}))
     }

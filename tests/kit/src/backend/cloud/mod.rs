@@ -80,6 +80,8 @@ pub struct Cloud {
     pub identity: Identity,
     /// The service catalog.
     pub catalog: Vec<Endpoint>,
+    /// The public URL of Swift in the catalog. The fake does not serve it.
+    pub object_store: Option<String>,
     /// Everything but tokens and stacks.
     pub resources: Resources,
     /// The injected faults, and the log of requests.

@@ -17,7 +17,7 @@ use crate::backend::{
 
 /// The collections of each service. The key of a single resource is that of its collection without the `s`.
 const COLLECTIONS: [(Service, &[&str]); 7] = [
-    (Keystone, &["users", "projects", "domains", "trusts", "roles", "services", "endpoints"]),
+    (Keystone, &["users", "projects", "domains", "trusts", "roles", "services", "endpoints", "credentials"]),
     (Nova, &["flavors", "servers", "server_groups"]),
     (Cinder, &["volumes", "snapshots", "messages"]),
     (Glance, &["images"]),

@@ -30,6 +30,7 @@ impl Default for Cloud {
                 .into_iter()
                 .flat_map(endpoints)
                 .collect(),
+            object_store: None,
             resources: Resources::default(),
             faults: Faults::default(),
             deleted_servers: [].into(),
