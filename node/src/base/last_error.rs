@@ -38,4 +38,5 @@ pub(crate) struct Reported {
     pub(crate) audit_file: LastError,
     pub(crate) audit_webhook: LastError,
     pub(crate) traces: LastError,
+    pub(crate) promotion: LastError,
 }

@@ -252,7 +252,7 @@ fn start_tasks(
         ..api_settings(config)
     };
     let app = App::new(handle.clone(), identity, policy, settings);
-    metrics::register(&app, &handle, conductor.metrics(), conditions);
+    metrics::register(&app, &handle, conductor.metrics(), conditions.clone());
     otlp::register_metrics(&app, tracer, exporter.as_ref());
 
     let (fatal, fatal_reason) = watch::channel(None);
@@ -287,8 +287,9 @@ fn start_tasks(
         backups: tasks.start("backup schedule", |stop| Scheduler::run(scheduler, stop)),
         discovery: tasks.start("discovery", |stop| discovery::run(discovery, stop, fatal.clone())),
         record_keeper: tasks.start("membership record", |stop| record_keeper.run(handle.clone(), stop)),
-        registration: tasks
-            .start("registration", |stop| registration::run(handle, record, registry, join, stop)),
+        registration: tasks.start("registration", |stop| {
+            registration::run(handle, record, registry, conditions, join, stop)
+        }),
         monitor: tasks.start("conditions", |stop| monitor.run(stop)),
         reload: tasks.start("reload", |stop| reload::run(reload_jobs, poll_keys, stop)),
     })

@@ -4,7 +4,7 @@
 //! member that is joining also requests promotion to voter once it has caught up.
 //!
 //! The drivers include the ID of the member's Docker Engine. The engine can start late or be replaced, so the
-//! member registers again when that ID changes.
+//! member registers again when that ID changes, and when its conditions withdraw a driver or give it back.
 
 use std::time::Duration;
 
@@ -14,7 +14,10 @@ use raft::{Handle, handle::Write, platform::Platform};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::{base::config::Config, server::membership::Join};
+use crate::{
+    base::config::Config,
+    server::{conditions::Conditions, membership::Join},
+};
 
 /// The timeout of one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,6 +31,9 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 const QUIET_REFUSALS: u32 = 25;
 /// The delay after each further one.
 const REFUSAL_DELAY: Duration = Duration::from_secs(10);
+
+/// A start requests its promotion for this long. Catching up does not count.
+const PROMOTION_LIMIT: Duration = Duration::from_hours(1);
 
 /// The first registration waits this long for the Docker Engine's ID.
 const ENGINE_WAIT: Duration = Duration::from_secs(2);
@@ -57,6 +63,7 @@ pub(crate) async fn run(
     handle: Handle,
     record: Member,
     registry: Registry,
+    conditions: Conditions,
     join: Option<Join>,
     stop: CancellationToken,
 ) {
@@ -68,13 +75,13 @@ pub(crate) async fn run(
         register(&handle, record.clone()).await;
         let promotion = async {
             let Some(join) = join else { return };
-            if join.promote {
-                request_promotion(&handle).await;
+            // An unfinished join makes the next start ask again.
+            if !join.promote || request_promotion(&handle, &conditions).await.is_ok() {
+                join.finish();
             }
-            join.finish();
         };
         let trustees = super::trustees::exempt(&handle, &registry);
-        tokio::join!(promotion, follow_engine(&handle, &registry, record), trustees);
+        tokio::join!(promotion, follow_drivers(&handle, &registry, &conditions, record), trustees);
     };
     tokio::select! {
         () = work => {}
@@ -97,13 +104,15 @@ async fn query_engines(handle: &Handle, registry: &Registry) {
     caller.makes(registry.refresh_engine_ids()).await;
 }
 
-async fn follow_engine(handle: &Handle, registry: &Registry, mut record: Member) {
+async fn follow_drivers(handle: &Handle, registry: &Registry, conditions: &Conditions, mut record: Member) {
     loop {
         sleep(ENGINE_POLL).await;
         query_engines(handle, registry).await;
-        let drivers = registry.names();
+        let withdrawn = conditions.withdrawn_drivers();
+        let mut drivers = registry.names();
+        drivers.retain(|driver| !withdrawn.contains(driver));
         if drivers != record.drivers {
-            tracing::info!(?drivers, "the Docker Engine's ID has changed");
+            tracing::info!(?drivers, ?withdrawn, "the drivers that this member offers have changed");
             record.drivers = drivers;
             register(handle, record.clone()).await;
         }
@@ -134,15 +143,27 @@ async fn register(handle: &Handle, record: Member) {
     }
 }
 
-async fn request_promotion(handle: &Handle) {
+/// The leader has refused the promotion for [`PROMOTION_LIMIT`].
+struct StillRefused;
+
+async fn request_promotion(handle: &Handle, conditions: &Conditions) -> Result<(), StillRefused> {
     let was_voter = handle.status().voters.contains_key(&handle.member());
     let mut refusals = 0;
     while !handle.removed() {
         match handle.promote(handle.member(), Instant::now() + CATCH_UP_TIMEOUT).await {
-            Ok(()) if was_voter => return,
-            Ok(()) => return tracing::info!("promoted to voter"),
+            Ok(()) if was_voter => break,
+            Ok(()) => {
+                tracing::info!("promoted to voter");
+                break;
+            }
             Err(raft::Error::Refused(_)) if refusals < QUIET_REFUSALS => refusals += 1,
             Err(raft::Error::Refused(reason)) => {
+                refusals += 1;
+                conditions.report_refused_promotion(reason.clone());
+                if REFUSAL_DELAY * (refusals - QUIET_REFUSALS) > PROMOTION_LIMIT {
+                    tracing::error!(reason, "promotion to voter was refused; this member stays a learner");
+                    return Err(StillRefused);
+                }
                 tracing::warn!(reason, "promotion to voter was refused; retrying");
                 sleep(REFUSAL_DELAY).await;
             }
@@ -150,4 +171,5 @@ async fn request_promotion(handle: &Handle) {
         }
         sleep(RETRY_DELAY).await;
     }
+    Ok(())
 }

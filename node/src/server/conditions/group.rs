@@ -102,9 +102,15 @@ pub(crate) fn no_backups() -> Condition {
 
 fn backups(statuses: &Statuses) -> Option<Condition> {
     if schedules(statuses).next().is_none() {
-        let all_know = !statuses.is_empty() && details(statuses).count() == statuses.len();
+        let responding = statuses.values().flatten().count();
+        // An earlier release does not tell.
+        let all_tell = responding > 0 && details(statuses).count() == responding;
         let is_development = details(statuses).any(|(_, details)| details.is_development);
-        return (all_know && !is_development).then(no_backups);
+        let mut condition = no_backups();
+        if responding < statuses.len() {
+            "no member that responds takes scheduled backups".clone_into(&mut condition.problem);
+        }
+        return (all_tell && !is_development).then_some(condition);
     }
     let is_stale = |schedule: BackupAge| {
         let limit_s = 2 * schedule.interval_s + BACKUP_SLACK_S;
@@ -188,10 +194,10 @@ mod tests {
     }
 
     #[test]
-    fn backups_are_missing_only_if_every_member_says_so_and_stale_only_if_all_are() {
+    fn backups_are_missing_only_if_every_response_says_so_and_stale_only_if_all_are() {
         let with = |backups| member("", backups);
         assert_eq!(problems([with(None), with(None)]), ["no member takes scheduled backups"]);
-        assert_eq!(problems([with(None), None]), [""; 0]);
+        assert_eq!(problems([with(None), None]), ["no member that responds takes scheduled backups"]);
         assert_eq!(problems([with(None), Some(LocalStatus::default())]), [""; 0]);
         let old = BackupAge { newest_s: Some(7300), ..FRESH };
         assert_eq!(problems([with(Some(old)), with(None), None]), ["the newest scheduled backup is 2 h old"]);

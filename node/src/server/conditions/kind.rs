@@ -29,6 +29,7 @@ kinds! {
     NO_MASTER_KEY = "no_master_key";
     NO_SNAPSHOTS = "no_snapshots";
     NOT_APPLIED = "not_applied";
+    NOT_PROMOTED = "not_promoted";
     OTHER_GROUP = "other_group";
     RAFT = "raft";
     REFUSED_FILES = "refused_files";

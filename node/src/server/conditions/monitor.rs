@@ -3,11 +3,15 @@
 //! Each kind of check has its own loop, so that a hanging disk or service delays no other.
 
 use drivers_core::Registry;
-use tokio::{task::spawn_blocking, time::sleep};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep},
+};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Conditions, directories::Directories, files::Files, log::Log, query_members, services::Services,
+    Conditions, directories::Directories, files::Files, fitness::Fitness, log::Log, query_members,
+    services::Services,
 };
 use crate::{
     Error,
@@ -55,13 +59,16 @@ impl Monitor {
             loop {
                 sleep(intervals.service_interval).await;
                 let found = services.check(handle).await;
-                conditions.checked().services = found;
+                conditions.checked().services = Some(found);
             }
         };
         let compare = async {
             let mut log = Log::default();
+            let mut fitness = Fitness::new(handle.member(), intervals.service_interval);
             loop {
-                let mut all = conditions.of_group(&query_members(handle, &handle.status()).await);
+                let statuses = query_members(handle, &handle.status()).await;
+                conditions.checked().withdrawn = fitness.update(&statuses, Instant::now());
+                let mut all = conditions.of_group(&statuses);
                 conditions.checked().group.clone_from(&all);
                 all.retain(|condition| condition.member.is_none_or(|member| member == handle.member().0));
                 log.update(&all);

@@ -46,7 +46,10 @@ pub(super) struct Checked {
     pub(super) certificates: Vec<Certificate>,
     pub(super) files: Option<Condition>,
     pub(super) directories: Vec<Condition>,
-    pub(super) services: Vec<Condition>,
+    /// `None` until the first check.
+    pub(super) services: Option<Vec<Condition>>,
+    /// The drivers that this member does not announce, because only it cannot use them.
+    pub(super) withdrawn: Vec<String>,
     /// The conditions of all members at the last comparison.
     pub(super) group: Vec<Condition>,
 }
@@ -80,6 +83,16 @@ impl Conditions {
         self.checked().group.clone()
     }
 
+    /// Returns the drivers and servers that this member should not announce.
+    pub(crate) fn withdrawn_drivers(&self) -> Vec<String> {
+        self.checked().withdrawn.clone()
+    }
+
+    /// Notes why the leader has refused to make this member a voter.
+    pub(crate) fn report_refused_promotion(&self, reason: String) {
+        self.sources.reported.promotion.set(Some(reason));
+    }
+
     /// Returns this member's conditions.
     pub(super) fn own(&self) -> Vec<Condition> {
         let member = self.sources.handle.member();
@@ -94,11 +107,12 @@ impl Conditions {
         own.extend(checked.certificates.iter().filter_map(|certificate| certificate.condition(now_s())));
         // The more specific condition has the better remedy.
         own.extend(checked.files.clone().filter(|_| refused.is_empty()));
-        own.extend(checked.directories.iter().chain(&checked.services).cloned());
+        own.extend(checked.directories.iter().chain(checked.services.iter().flatten()).cloned());
         drop(checked);
         own.extend(refused);
         own.extend(self.failing_tasks());
         own.extend(self.disk_space());
+        own.extend(self.refused_promotion());
         all.extend(own.into_iter().map(|condition| condition.on(member)));
         all.extend(master_key);
         all.extend(self.other_group().flatten());
@@ -198,6 +212,19 @@ impl Conditions {
             }
         }
         conditions
+    }
+
+    fn refused_promotion(&self) -> Option<Condition> {
+        let Sources { handle, reported, .. } = &*self.sources;
+        let reason = reported.promotion.get()?;
+        let member = handle.member();
+        if handle.status().voters.contains_key(&member) {
+            // A later demotion is intended.
+            reported.promotion.set(None);
+            return None;
+        }
+        let remedy = format!("remove that cause, and run `jeroboam member promote {member}`");
+        Some(kind::NOT_PROMOTED.warning(format!("the promotion to voter was refused: {reason}"), remedy))
     }
 
     fn disk_space(&self) -> Option<Condition> {

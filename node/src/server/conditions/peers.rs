@@ -57,6 +57,9 @@ pub(super) struct Details {
     pub(super) settings: BTreeMap<String, String>,
     /// `None` without a schedule.
     pub(super) backups: Option<BackupAge>,
+    /// Until then, the lack of a condition says nothing about them.
+    #[serde(default)]
+    pub(super) has_checked_services: bool,
     /// A development server needs no backups.
     pub(super) is_development: bool,
 }
@@ -73,6 +76,7 @@ impl Conditions {
         let status = handle.status();
         let now_ms = handle.platform().wall.now_ms();
         let conditions = self.own();
+        let has_checked_services = self.checked().services.is_some();
         let alarms = conditions.iter().filter(|condition| condition.severity == Severity::Alarm);
         let own = LocalStatus {
             role: status.role.as_str().to_owned(),
@@ -85,6 +89,7 @@ impl Conditions {
                 conditions,
                 settings: diagnostics.upgrade().map(|own| own.settings().shared()).unwrap_or_default(),
                 backups: backups.as_ref().map(|schedule| schedule.age(now_ms)),
+                has_checked_services,
                 is_development: self.is_development,
             }),
             ahead_ms: None,

@@ -7,7 +7,10 @@ use raft::platform::{OsWallClock, WallClock as _};
 use testkit::backend::cloud::{Fault, Service};
 
 use super::{Site, random};
-use crate::{group::tls_dir, run, said};
+use crate::{
+    group::{tls_dir, wait_until},
+    run, said,
+};
 
 const DAY: Duration = Duration::from_hours(24);
 
@@ -168,6 +171,18 @@ fn configuration(site: &mut Site, number: u64) {
     site.expect(number, "warning", "unknown_name", "log.filter");
     site.expect(number, "warning", "no_snapshots", "");
     site.restart_with(number, &[]);
+}
+
+#[test]
+fn a_member_offers_no_driver_that_only_it_cannot_use() {
+    let mut site = Site::start();
+    let number = random().between(1, 4);
+    let own_store = site.file(number, "own-store");
+    site.restart_with(number, &[("drivers.openstack.snapshot_store", own_store.to_str().unwrap())]);
+    let offering = || said(&site.member(number).ask(&["member", "list"])).matches("openstack").count();
+    wait_until("it has withdrawn the driver", || offering() == 2);
+    fs::create_dir(&own_store).unwrap();
+    wait_until("it offers the driver again", || offering() == 3);
 }
 
 type Accident = fn(&mut Site, u64);
