@@ -21,7 +21,10 @@ use testkit::backend::{
     cloud::{self, CloudRequest, Pace},
     listener::{self, Body, Listener, Lost},
 };
-use tokio::runtime::{Builder, Runtime};
+use tokio::{
+    runtime::{Builder, Runtime},
+    sync::watch,
+};
 
 use crate::{Polls, Result, boot::Booter, kubernetes::Apis, lock};
 
@@ -50,6 +53,8 @@ struct State {
     calls: AtomicU64,
     began: Instant,
     booter: Arc<Booter>,
+    /// The first boot that has failed.
+    failure: watch::Sender<Option<String>>,
 }
 
 impl Cloud {
@@ -67,6 +72,7 @@ impl Cloud {
             calls: AtomicU64::new(0),
             began: Instant::now(),
             booter,
+            failure: watch::Sender::new(None),
         });
         let served = Arc::clone(&state);
         let steps = Arc::clone(&polls);
@@ -88,6 +94,15 @@ impl Cloud {
     /// Returns the number of requests to all its services so far.
     pub fn calls(&self) -> u64 {
         self.state.calls.load(Ordering::Relaxed)
+    }
+
+    /// Runs `work`, but fails as soon as any server has failed to boot. Its cluster would never be complete.
+    pub async fn while_servers_boot<T>(&self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let mut failure = self.state.failure.subscribe();
+        tokio::select! {
+            result = work => result,
+            Ok(failed) = failure.wait_for(Option::is_some) => Err(failed.clone().unwrap_or_default().into()),
+        }
     }
 
     /// Makes a cluster's last worker ready or not.
@@ -131,7 +146,8 @@ impl State {
                 if let Err(error) =
                     state.booter.boot(&server["server"], |cluster| state.floating_ip(&project, cluster)).await
                 {
-                    eprintln!("bench: the server {} failed to boot: {error}", server["server"]["name"]);
+                    let failure = format!("the server {} failed to boot: {error}", server["server"]["name"]);
+                    state.failure.send_modify(|first| _ = first.get_or_insert(failure));
                 }
             });
         }

@@ -146,7 +146,10 @@ impl Group {
             .map(create)
             .buffer_unordered(CREATORS)
             .try_collect::<Vec<_>>();
-        let created = runtime.block_on(created)?;
+        let created = match self.cloud() {
+            Some(cloud) => runtime.block_on(cloud.while_servers_boot(created))?,
+            None => runtime.block_on(created)?,
+        };
         self.clusters.extend(created);
         wait_until("every cluster is polled", GROW_TIMEOUT, || self.polls().polled() >= clusters)
     }
@@ -200,7 +203,10 @@ impl Group {
             let Some(cloud) = self.cloud().filter(|_| activity == Activity::Changing) else {
                 return Ok(Vec::new());
             };
-            changes::run((&self.tenants, cloud), (&self.clusters, &mut changed), length, self.interval).await
+            let clusters = (&self.clusters[..], &mut changed);
+            cloud
+                .while_servers_boot(changes::run((&self.tenants, cloud), clusters, length, self.interval))
+                .await
         };
         let ((window, cores), delays) = tokio::try_join!(measure, change)?;
         self.changed = changed;

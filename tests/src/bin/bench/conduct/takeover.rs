@@ -85,7 +85,7 @@ async fn disturb(group: &Group, sample: &[&Cluster], killed: Instant) -> Result<
     let (failing, resized) = sample.split_at(sample.len() / 2);
     let (shown, started) = tokio::try_join!(
         try_join_all((0..).zip(failing).map(fail)),
-        try_join_all((0..).zip(resized).map(resize))
+        cloud.while_servers_boot(try_join_all((0..).zip(resized).map(resize)))
     )?;
     Ok(vec![shown, started])
 }
