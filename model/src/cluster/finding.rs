@@ -89,6 +89,8 @@ codes! {
     CaExpiring = "ca-expiring" in "certificates", InText("rotate it");
     RotationUnfinished = "rotation-unfinished" in "certificates", Fixed("rotate the CA again");
     CertificateExpiring = "certificate-expiring" in "certificates", Fixed("replace that master");
+    CaUnknown = "ca-unknown" in "cloud.ca",
+        Fixed("if the members were restored to before a rotation, rotate the CA, and do as its status says");
     CloudUnreadable = "cloud-unreadable" in "cloud.unreadable", Fixed("ask the cloud's operator");
     MastersSilent = "masters-silent" in "cloud.intact",
         Fixed("reboot or replace the masters that hang, and check that Jeroboam can reach the API's address");

@@ -60,10 +60,6 @@ impl Run {
     /// Returns `false` if the cluster has met one of the README's limits, for which no remedy exists.
     pub(crate) async fn recover(&mut self) -> Result<bool> {
         self.site.lock().end_faults();
-        if self.has_lost_ca {
-            self.await_idle().await?;
-            return Ok(false);
-        }
         let mut refusal = String::new();
         let mut refusals = 0;
         let mut tried = Vec::new();
@@ -200,6 +196,7 @@ impl Run {
         let node = node_to_replace(health, reason, refusal, refusals);
         let action = match node {
             _ if says("actions/resync") => Action::Resync,
+            _ if self.has_finding(Code::CaUnknown) => Action::RotateCa,
             // The health must name it, because any other remedy could lose data.
             _ if self.site.lock().has_reversible_edit() && !api_works => return Ok(None),
             _ if api_works && self.has_finding(Code::EtcdFull) => return Ok(None),

@@ -56,8 +56,8 @@ pub(crate) struct Run {
     pub is_disturbed: bool,
     /// Whether an operation has been left unfinished, so that nodes may differ from the settings.
     pub has_failed: bool,
-    /// Whether a restore has taken the members back to before a CA rotation. No remedy exists for that, so
-    /// the cluster must only stay unharmed and deletable.
+    /// Whether a restore has taken the members back to before a CA rotation. Until the next one, no
+    /// operation need succeed.
     pub has_lost_ca: bool,
     /// Whether a resync may have found masters, which then cannot follow a CA rotation.
     pub has_resynced: bool,
@@ -390,6 +390,7 @@ impl Run {
         self.cluster = self.member.get(CLUSTER).await?;
         self.has_failed |= text(&self.cluster["status"]).ends_with("FAILED");
         if !self.is_idle() {
+            self.site.lock().annotate_as_told(text(&self.cluster["status_reason"]));
             self.stall_in_operation = self.possible_stall();
         }
         Ok(())

@@ -74,6 +74,16 @@ pub(crate) struct ObservedRule {
     pub is_ours: bool,
 }
 
+impl ObservedRule {
+    /// Returns its source, if it is the cluster's rule for a range and only this TCP port.
+    pub(crate) fn own_range(&self, port: u16) -> Option<String> {
+        let Permission { protocol, ports, remote: Remote::Cidr(range) } = &self.permission else {
+            return None;
+        };
+        (self.is_ours && protocol == "tcp" && *ports == Some((port, port))).then(|| range.clone())
+    }
+}
+
 /// The parts of a resource that have no entries in the ledger.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Parts {

@@ -252,6 +252,21 @@ impl<'a> Reconciler<'a> {
         self.client.strays(ledger, first_serial).await
     }
 
+    /// Returns the ranges that the cluster's own rules admit to each of these TCP ports of the masters; `None`
+    /// if they have no security group.
+    ///
+    /// # Errors
+    /// Fails if the request to Neutron does.
+    pub async fn admitted<const N: usize>(
+        &self,
+        ledger: &Ledger,
+        ports: [u16; N],
+    ) -> Result<Option<[Vec<String>; N]>, Error> {
+        let rules = self.client.rules_of_masters(ledger).await?;
+        Ok(rules
+            .map(|rules| ports.map(|port| rules.iter().filter_map(|rule| rule.own_range(port)).collect())))
+    }
+
     /// Reads the ledger's resources and the [strays](Self::strays).
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use crate::{
     records::config::{Config, RangeChange},
 };
 
-pub(super) const ANYWHERE: &str = "0.0.0.0/0";
+pub(crate) const ANYWHERE: &str = "0.0.0.0/0";
 
 /// Returns the user's ranges and then the members'; none if the API is open to all.
 pub(crate) fn api_sources(settings: &Settings, desired: &DesiredCluster) -> Result<Vec<String>, Error> {
@@ -23,7 +23,7 @@ pub(crate) fn api_sources(settings: &Settings, desired: &DesiredCluster) -> Resu
     Ok(sources)
 }
 
-pub(super) fn ssh_sources(desired: &DesiredCluster) -> Vec<String> {
+pub(crate) fn ssh_sources(desired: &DesiredCluster) -> Vec<String> {
     let spec = &desired.spec;
     if !SSH_ALLOWED_CIDRS.is_dormant(spec)
         && let Some(text) = SSH_ALLOWED_CIDRS.given(&spec.labels)
@@ -48,7 +48,7 @@ pub(crate) fn normalized(range: &str) -> String {
 }
 
 /// Drops the members' range, which is the last.
-fn of_user(sources: &[String]) -> Vec<String> {
+pub(crate) fn of_user(sources: &[String]) -> Vec<String> {
     sources[..sources.len().saturating_sub(1)].to_vec()
 }
 

@@ -22,7 +22,7 @@ use crate::records::{
 };
 
 const VRRP: &str = "112";
-const SSH_PORT: u16 = 22;
+pub(crate) const SSH_PORT: u16 = 22;
 const NODE_PORTS: (u16, u16) = (30_000, 32_767);
 /// The masters' ports without those of SSH and etcd. Tenants' DaemonSets, such as node-exporter and MetalLB,
 /// talk between all nodes.

@@ -57,6 +57,15 @@ impl<'a> Api<'a> {
         Ok(Self { desired, client: client.through(tunnel) })
     }
 
+    /// Whether the API responds, but with the certificate of a CA that the records lack.
+    pub(crate) async fn has_unknown_ca(&self) -> bool {
+        // The client keeps only the text of rustls's error. All CAs of one cluster have the same name, so another
+        // one shows as a bad signature.
+        const CAUSES: [&str; 2] = ["certificate: BadSignature", "certificate: UnknownIssuer"];
+        let error = self.check_readiness().await.err().map(|error| error.to_string());
+        error.is_some_and(|text| CAUSES.iter().any(|cause| text.contains(cause)))
+    }
+
     /// Returns the version of an API server.
     pub(crate) async fn version(&self) -> Result<String, Error> {
         let call = self.client.object(Method::GET, "/version", &Payload::Nothing);

@@ -7,7 +7,7 @@
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::Survey;
 
-use super::OwnedCluster;
+use super::{OwnedCluster, ranges};
 use crate::{
     base::{errors::failed, text::summary},
     records::{
@@ -75,7 +75,14 @@ async fn search(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
     let first = first_unknown_serial(&owned.state);
     let found = owned.reconciler().strays(&owned.state.ledger, first).await;
     let found = found.map_err(failed("the cluster's resources"))?;
-    let names = summary(found.names().into_iter(), ", ");
+    let mut names = found.names();
+    let head = &owned.state.head;
+    let is_open = head.audit.as_ref().is_some_and(|last| last.strays.is_some());
+    // At other times, such a difference is drift, which a repair ends.
+    if is_open || is_suspect(head, owned.desired, owned.epoch) {
+        names.extend(ranges::differences(owned).await?.iter().map(ranges::Difference::name));
+    }
+    let names = summary(names.into_iter(), ", ");
     if !names.is_empty() {
         audit.strays = Some(names);
     } else if found.unsearched.is_some() {

@@ -10,6 +10,7 @@ pub(crate) mod cloud;
 pub(crate) mod commits;
 pub(crate) mod listener;
 pub(crate) mod overdue;
+pub(crate) mod ranges;
 
 use std::sync::Arc;
 

@@ -225,6 +225,10 @@ pub(crate) struct Rotation {
     /// Whether all masters are known to have the current CA's key, which is not so after a failed switch.
     #[serde(default)]
     pub masters_have_key: bool,
+    /// Whether the nodes have a CA that the records lack, and not all of them have made a request yet. A master
+    /// that dropped that CA earlier would cut the others off from their annotation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_user: bool,
 }
 
 impl Rotation {

@@ -9,6 +9,9 @@
 //! therefore reaches them even if the masters no longer accept the owner's certificate. It starts with the
 //! first phase again.
 //!
+//! After a restore of the members to before a rotation, the owner cannot annotate, so the cluster's user does. The
+//! first phase then takes the nodes back to the recorded CA.
+//!
 //! Between the phases, the owner [restarts](crate::kubernetes::restarts) the system pods. If the current CA
 //! has expired, the first phase brings a new certificate for its key, with which the cluster works again.
 //!
@@ -34,7 +37,7 @@ use crate::{
     base::{Verdict, settings::Settings},
     kubernetes::{api::Api, members, restarts},
     owner::commits::Owner,
-    records::keys,
+    records::{keys, state::State},
 };
 const CONCURRENT_NOTIFICATIONS: usize = 10;
 
@@ -64,7 +67,9 @@ pub(crate) async fn advance(
         let rotation = progress::begin(&state, operation.clone(), &current, new, now_ms, store.wall_ms())?;
         state.head.rotation = Some(rotation);
     }
+    check_for_unknown_ca(&mut state, &api).await;
     progress::open_tokens(&mut state)?;
+    progress::end_wait_for_user(&mut state, now_ms);
 
     let mut new_keys = None;
     let mut poll_after = settings.cloud.poll;
@@ -96,6 +101,18 @@ pub(crate) async fn advance(
         Verdict::Working(_) => Ok(Progress::Working { poll_after }),
         Verdict::Failed(reason) => Err(Error::Refused(reason)),
         Verdict::Done => Ok(Progress::Done(())),
+    }
+}
+
+/// Prepares for nodes that a later rotation has reached than the records know. Only their user can notify them.
+async fn check_for_unknown_ca(state: &mut State, api: &Api<'_>) {
+    let is_unnoticed = progress::is_unnoticed(state);
+    let Some(rotation) = &mut state.head.rotation else { return };
+    // Without that key, an earlier rotation has failed halfway, and its nodes still poll.
+    let is_ordinary = rotation.masters_have_key && !rotation.is_switching;
+    if is_ordinary && is_unnoticed && api.has_unknown_ca().await {
+        rotation.masters_have_key = false;
+        rotation.awaits_user = true;
     }
 }
 

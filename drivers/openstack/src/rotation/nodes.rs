@@ -90,6 +90,7 @@ pub(crate) async fn respond(
             next.failure = None;
         }
         _ if next.writes >= MAX_WRITES => {}
+        Message::Fetch if rotation.awaits_user => {}
         Message::Fetch => script = render(settings, desired, rotation, slot, store.wall_ms()).await?,
         Message::Failed(reason) => next.failure = Some(reason.to_owned()),
         Message::Other => {}

@@ -42,7 +42,10 @@ pub(super) fn begin(
     }
     // The last rotation has succeeded, or has stopped before any master could switch.
     let kept_signer = |last: &Rotation| {
-        last.ca == fingerprint(current.certificate_pem()) || (last.masters_have_key && !last.is_switching)
+        // One that has waited in vain for its user has changed no node, and the next checks their CA again.
+        last.awaits_user
+            || last.ca == fingerprint(current.certificate_pem())
+            || (last.masters_have_key && !last.is_switching)
     };
     Ok(Rotation {
         operation,
@@ -53,6 +56,7 @@ pub(super) fn begin(
         problem: None,
         renewed,
         masters_have_key: state.head.rotation.as_ref().is_none_or(kept_signer),
+        awaits_user: false,
     })
 }
 
@@ -93,10 +97,28 @@ fn following(state: &State) -> impl Iterator<Item = (&Slot, &Follower)> {
     state.followers.values().filter_map(|follower| Some((state.slots.get(&follower.node)?, follower)))
 }
 
+/// Whether no node has made a request in this rotation.
+pub(super) fn is_unnoticed(state: &State) -> bool {
+    let operation = state.head.rotation.as_ref().map(|rotation| &rotation.operation);
+    state.followers.values().all(|follower| Some(&follower.operation) != operation)
+}
+
+/// Starts the first phase of a rotation that has waited for its user, once all nodes poll.
+pub(super) fn end_wait_for_user(state: &mut State, now_ms: u64) {
+    let operation = state.head.rotation.as_ref().map(|rotation| &rotation.operation);
+    let all_poll = following(state).all(|(_, follower)| Some(&follower.operation) == operation);
+    if let Some(rotation) = state.head.rotation.as_mut().filter(|rotation| rotation.awaits_user && all_poll) {
+        rotation.awaits_user = false;
+        rotation.problem = None;
+        rotation.phase_ms = now_ms;
+    }
+}
+
 /// Returns the names of the nodes that have made no request in this rotation, if it is time to notify them.
 pub(super) fn silent_nodes(state: &State, now_ms: u64) -> Vec<String> {
     let Some(rotation) = &state.head.rotation else { return Vec::new() };
-    if rotation.notified_ms.is_some_and(|last_ms| now_ms.saturating_sub(last_ms) < NOTIFY_MS) {
+    let is_recent = |last_ms: u64| now_ms.saturating_sub(last_ms) < NOTIFY_MS;
+    if rotation.awaits_user || rotation.notified_ms.is_some_and(is_recent) {
         return Vec::new();
     }
     let silent = following(state).filter(|(_, follower)| follower.operation != rotation.operation);
@@ -131,6 +153,11 @@ pub(crate) fn verdict(state: &State, now_ms: u64) -> Verdict {
     let names = summary(behind.into_iter(), ", ");
     let waiting = match &rotation.problem {
         _ if rotation.is_switching => format!("waiting for nodes to switch to the new CA: {names}"),
+        _ if rotation.awaits_user => format!(
+            "waiting for you to notify the nodes, because they have a newer CA than the records; with a kubeconfig \
+             that still works, run `kubectl annotate nodes --all --overwrite jeroboam.rotation={}`",
+            rotation.phase_ms
+        ),
         Some(problem) => format!("waiting for nodes to trust both CAs: {names}; {problem}"),
         None => format!("waiting for nodes to trust both CAs: {names}"),
     };

@@ -18,6 +18,7 @@ use crate::{
         slot::{Boot, Slot},
         state::State,
     },
+    rotation::progress,
 };
 /// A load balancer is busy for some seconds after each change, so this many rounds do not report it.
 const PATIENT_ROUNDS: u32 = 2;
@@ -53,6 +54,7 @@ pub(super) async fn check(
     }
     check_nodes(&mut owned.state, owned.desired, inspection);
     note_causes(&mut owned.state, inspection, api.is_some());
+    check_ca(owned).await;
 
     let mut is_repairing =
         owned.state.head.renewal.is_some() || (api.is_none() && inspection.repairs.iter().any(Result::is_ok));
@@ -106,6 +108,7 @@ pub(super) async fn check_in_operation(
 ) -> Result<(), Error> {
     let is_ready = owned.api_is_ready().await;
     note_causes(&mut owned.state, inspection, is_ready);
+    check_ca(owned).await;
     let disabled = if is_ready { None } else { disabled_part(owned).await };
     if disabled.is_some() || (inspection.balancer.is_none() && !inspection.is_transient) {
         owned.state.head.note(BALANCER, disabled);
@@ -138,6 +141,20 @@ fn note_causes(state: &mut State, inspection: &Inspection, is_api_ready: bool) {
         (code.part().to_owned(), code.text(&summary(texts.into_iter(), ", ")))
     };
     state.head.causes = texts.into_iter().map(entry).collect();
+}
+
+/// Masters that seem silent may only have a newer CA than the records. Replacing them would be wrong advice.
+async fn check_ca(owned: &mut OwnedCluster<'_>) {
+    let head = &owned.state.head;
+    let is_unexplained = head.causes.contains_key(Code::MastersSilent.part())
+        && progress::unfinished(head, owned.desired).is_none();
+    if is_unexplained
+        && let Ok(api) = owned.api().await
+        && api.has_unknown_ca().await
+    {
+        let text = Code::CaUnknown.text("the API's certificate is not from the recorded CA");
+        owned.state.head.causes = [(Code::CaUnknown.part().to_owned(), text)].into();
+    }
 }
 
 /// Returns whether a resource could not be read.

@@ -19,7 +19,7 @@ use crate::{
     base::errors::failed,
     definitions::{definition, machines},
     kubernetes::api::KnownNode,
-    owner::{OwnedCluster, audit},
+    owner::{OwnedCluster, audit, ranges},
     records::{
         groups,
         slot::{Boot, MASTERS, Machine, Slot},
@@ -47,6 +47,7 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         let sentence = "the records show no master that has booted, so this cluster can only be deleted";
         return Err(Error::Refused(Declined::NeverBooted.text(sentence)));
     }
+    let ranges = ranges::differences(&owned).await?;
     let survey = audit::survey(&mut owned).await?;
     let known = match owned.api().await {
         Ok(api) => api.nodes().await.ok(),
@@ -58,6 +59,7 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         .adopt(&owned.state.ledger, has_joined, owned.now_ms)
         .map_err(|sentence| unexplained(&sentence))?;
     let mut notes = describe_new_shared(&owned.state.ledger, &ledger);
+    notes.extend(ranges.iter().map(ranges::Difference::note));
     owned.state.ledger = ledger;
     // One of them may be the address in the users' kubeconfigs, so none is deleted.
     for (serial, name) in loose_addresses {

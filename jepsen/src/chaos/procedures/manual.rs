@@ -30,6 +30,7 @@ const LEFT_OUT: &[&str] = &[
     "adoption.md",
     "drivers.md#Move the members",
     "drivers.md#CA rotation",
+    "backup.md#Restored to before a CA rotation",
     // They only choose among procedures of the catalog.
     "operations.md#The membership record",
     "runbook.md#JeroboamDown",

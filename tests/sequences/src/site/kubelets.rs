@@ -113,6 +113,18 @@ impl Site {
         }
     }
 
+    /// Runs the `kubectl annotate` that a cluster's status asks its user for.
+    pub(crate) fn annotate_as_told(&mut self, reason: &str) {
+        let Some((_, rest)) = reason.split_once("--all --overwrite jeroboam.rotation=") else { return };
+        if !self.api_works() {
+            return;
+        }
+        let patch = json!({"metadata": {"annotations": {"jeroboam.rotation": rest.split('`').next()}}});
+        for node in self.kubernetes.list("/api/v1/nodes") {
+            self.ensure(&format!("/api/v1/nodes/{}", text(&node["metadata"]["name"])), &patch);
+        }
+    }
+
     pub(super) fn ensure_absent(&mut self, path: &str) {
         if !self.kubernetes.get(path).is_null() {
             self.kubernetes.remove(path);

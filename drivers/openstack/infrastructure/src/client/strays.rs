@@ -1,4 +1,4 @@
-//! Searches for the cluster's resources that are newer than its ledger.
+//! Searches for the cluster's resources and rules that are newer than its ledger.
 
 use std::collections::BTreeSet;
 
@@ -9,6 +9,7 @@ use super::{Client, parse, wire};
 use crate::{
     adoption::{Stray, Strays},
     ledger::Ledger,
+    observation::{ObservedRule, Parts},
     role::{Kind, Role},
     spec::Tier,
 };
@@ -41,6 +42,18 @@ impl Sieve {
 }
 
 impl Client<'_> {
+    /// Returns `None` if the masters have no security group.
+    pub(crate) async fn rules_of_masters(&self, ledger: &Ledger) -> Result<Option<Vec<ObservedRule>>, Error> {
+        let role = Role::SecurityGroup(Tier::Masters);
+        let Some(id) = ledger.live(&role).and_then(|entry| entry.id.as_ref()) else { return Ok(None) };
+        let found = self.show(role.kind(), id).await?;
+        let group = found.and_then(|found| parse::resource(role.kind(), &found, &self.tag()));
+        Ok(match group.map(|group| group.parts) {
+            Some(Parts::Rules(rules)) => Some(rules),
+            _ => None,
+        })
+    }
+
     /// Finds the marks from `first_serial` on. An earlier one is that of a user's copy, or of a resource that
     /// was kept on purpose.
     pub(crate) async fn strays(&self, ledger: &Ledger, first_serial: u64) -> Result<Strays, Error> {
