@@ -119,16 +119,12 @@ impl Cloud {
 impl State {
     fn respond(self: &Arc<Self>, mut head: Parts, body: &[u8]) -> Option<Response<Body>> {
         self.calls.fetch_add(1, Ordering::Relaxed);
-        let project = match head.headers.remove(TOKEN_HEADER) {
-            Some(token) => {
-                let (project, token) = token.to_str().ok()?.split_once('/')?;
-                head.headers.insert(TOKEN_HEADER, token.parse().ok()?);
-                project.to_owned()
-            }
-            None => {
-                let scope = &serde_json::from_slice::<Value>(body).ok()?["auth"]["scope"]["project"];
-                scope["id"].as_str().or(scope["name"].as_str())?.to_owned()
-            }
+        let of_token = take_project(&mut head, TOKEN_HEADER);
+        take_project(&mut head, "x-subject-token");
+        let login = of_token.is_none().then(|| as_password_login(body)).flatten();
+        let (project, body) = match &login {
+            Some((project, login)) => (project.clone(), login.as_bytes()),
+            None => (of_token?, body),
         };
         let mut response = {
             let request = CloudRequest::read(&head, body)?;
@@ -164,6 +160,25 @@ impl State {
             .parse()
             .ok()
     }
+}
+
+/// Removes the project from the token in a header, and returns it.
+fn take_project(head: &mut Parts, header: &'static str) -> Option<String> {
+    let prefixed = head.headers.remove(header)?;
+    let (project, token) = prefixed.to_str().ok()?.split_once('/')?;
+    head.headers.insert(header, token.parse().ok()?);
+    Some(project.to_owned())
+}
+
+/// Returns the project of a login, and a body for that project's cloud. The driver logs in once and then changes
+/// the scope of its token, which no other project's cloud knows.
+fn as_password_login(body: &[u8]) -> Option<(String, String)> {
+    let mut login: Value = serde_json::from_slice(body).ok()?;
+    let user = json!({"id": USER, "password": cloud::PASSWORD});
+    login["auth"]["identity"] = json!({"methods": ["password"], "password": {"user": user}});
+    let scope = &login["auth"]["scope"]["project"];
+    let project = scope["id"].as_str().or(scope["name"].as_str()).unwrap_or(OWN_PROJECT);
+    Some((project.to_owned(), login.to_string()))
 }
 
 fn new_project(name: &str, number: u32) -> cloud::Cloud {

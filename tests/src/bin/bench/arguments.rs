@@ -83,7 +83,7 @@ pub(crate) struct Capacity {
     /// conductor.leader_weight of all groups but the first
     #[arg(long, default_value_t = Self::default().leader_weight, value_parser = RangedU64ValueParser::<u32>::new().range(1..=100))]
     pub leader_weight: u32,
-    /// The number of runs of each comparison. The lowest result counts for the goal
+    /// The number of runs of each comparison. The median counts for the goal
     #[arg(long, default_value_t = Self::default().runs, value_parser = RangedU64ValueParser::<usize>::new().range(1..=100))]
     pub runs: usize,
 }

@@ -113,12 +113,15 @@ pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
     }
     println!();
     let ratio = |[base, other]: &[Passed; 2]| other.of_linear(base);
-    let lowest = pairs
-        .chunks(plan.runs)
-        .filter_map(|runs| runs.iter().min_by(|one, other| ratio(one).total_cmp(&ratio(other))));
+    let medians = Vec::from_iter(pairs.chunks(plan.runs).filter_map(|runs| {
+        let mut sorted = Vec::from_iter(runs);
+        sorted.sort_by(|one, other| ratio(one).total_cmp(&ratio(other)));
+        // Of an even number, the lower one counts.
+        sorted.get(runs.len().saturating_sub(1) / 2).copied()
+    }));
     let points = |percent: &dyn Fn(&Passed, &Passed) -> f64| {
         std::iter::once((f64::from(base), 100.0))
-            .chain(lowest.clone().map(|[base, other]| (other.members(), percent(base, other))))
+            .chain(medians.iter().map(|[base, other]| (other.members(), percent(base, other))))
             .collect()
     };
     let measured = points(&|base, other| 100.0 * other.clusters as f64 / base.clusters as f64);
@@ -128,13 +131,13 @@ pub(crate) fn run(arguments: &Arguments, plan: &Capacity) -> Result<Vec<Goal>> {
         .save(arguments, "capacity")?;
     let goal = |[base, other]: &[Passed; 2]| {
         Goal::at_least(
-            format!("capacity of {} members, lowest of {} runs", other.members(), plan.runs),
+            format!("capacity of {} members, median of {} runs", other.members(), plan.runs),
             other.of_linear(base),
-            0.9,
+            0.95,
             "× linear",
         )
     };
-    Ok(lowest.map(goal).collect())
+    Ok(medians.into_iter().map(goal).collect())
 }
 
 /// Adds clusters to each group that keeps up, until neither does in the same step.

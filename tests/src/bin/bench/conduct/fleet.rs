@@ -33,7 +33,8 @@ pub(crate) fn run(given: Option<&Path>, plan: &Fleet) -> Result<Vec<Goal>> {
         println!(
             "SKIPPED: {clusters} Kubernetes clusters need a hard limit of {files} open files (ulimit -Hn)\n"
         );
-        let goals = [calls_goal(0.0), not_ready_goal(0.0), memory_goal(clusters, 0.0)];
+        let goals =
+            [calls_goal(0.0), not_ready_goal(0.0), memory_goal(clusters, 0.0), takeover::memory_goal(0.0)];
         return Ok(goals
             .into_iter()
             .chain(takeover::EVENTS.map(|event| takeover::goal(event, Duration::ZERO)))

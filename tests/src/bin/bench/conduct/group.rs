@@ -163,7 +163,8 @@ impl Group {
             .as_object()
             .into_iter()
             .flatten()
-            .find(|(key, _)| key.starts_with("warning."));
+            // The fake's version is old, and that causes no retry.
+            .find(|(key, _)| key.starts_with("warning.") && *key != "warning.version");
         warning.map_or(Ok(()), |(key, text)| {
             Err(format!("the fake cluster {} has {key}: {text}", oldest.id).into())
         })
@@ -232,4 +233,30 @@ fn cloud_settings(cloud: &Cloud, directory: &Path) -> Result<Vec<String>> {
     let others = ["drivers.docker.endpoint=", "api.connections=1000", "api.connections_per_source=1000"]
         .map(str::to_owned);
     Ok(keys.iter().map(|(key, value)| format!("drivers.openstack.{key}={value}")).chain(others).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The fakes must follow the product, and the benchmarks run too rarely to show when they do not.
+    #[test]
+    fn a_member_creates_a_cluster_on_the_fakes_and_sees_its_node_fail() {
+        // A test binary is some directories below the programs.
+        let own = std::env::current_exe().unwrap();
+        let mut programs = own.ancestors().take(6).map(|directory| directory.join("jeroboam"));
+        let Some(program) = programs.find(|path| path.is_file()) else {
+            return println!("SKIPPED: the program jeroboam has not been built; `make test` runs it");
+        };
+        let runtime = crate::runtime().unwrap();
+        let interval = Duration::from_secs(1);
+        // Its ports are above those of the test kit and of a running benchmark.
+        let slots = 800..801;
+        let mut group =
+            Group::start(&runtime, Some(&program), Backend::Kubernetes, slots, interval, &[]).unwrap();
+        group.grow(&runtime, 1).unwrap();
+        group.require_no_warning(&runtime).unwrap();
+        let observed = runtime.block_on(group.observe_for(interval, Activity::Changing)).unwrap();
+        assert_eq!(observed.delays.len(), 1);
+    }
 }

@@ -21,6 +21,10 @@ pub(super) fn goal(event: &str, time: Duration) -> Goal {
     Goal::at_most(format!("from the owner's death until {event}"), time.as_secs_f64(), 10.0, "s")
 }
 
+pub(super) fn memory_goal(mib: f64) -> Goal {
+    Goal::at_most("memory of a member after the takeover", mib, 1024.0, "MiB")
+}
+
 /// Prints rows of the table, and returns the goals. All times count from the kill.
 pub(super) fn run(runtime: &Runtime, group: &mut Group) -> Result<Vec<Goal>> {
     let leader = group.members.leader()?;
@@ -62,7 +66,9 @@ pub(super) fn run(runtime: &Runtime, group: &mut Group) -> Result<Vec<Goal>> {
     println!("| Changes of owner meanwhile | {} |", polls.window(TIMEOUT).moves);
     let survivors = group.members.pids().into_iter().enumerate().filter(|(member, _)| *member != leader);
     let peaks = survivors.map(|(_, pid)| Ok(usage::resident(pid)?.1 >> 20)).collect::<Result<Vec<_>>>()?;
-    println!("| Peak memory MiB of the largest survivor | {} |", peaks.into_iter().max().unwrap_or_default());
+    let peak_mib = peaks.into_iter().max().unwrap_or_default();
+    println!("| Peak memory MiB of the largest survivor | {peak_mib} |");
+    goals.extend(group.cloud().map(|_| memory_goal(peak_mib as f64)));
     Ok(goals)
 }
 
