@@ -15,7 +15,7 @@
 //! under the epoch. A later owner continues from the recorded intent.
 //!
 //! Reading order: `next`, `in_doubt`, `retry`, `poll_schedule`, `cluster_view`, `step`, `worker`, `poller`,
-//! `poll`, `diff`, `sweep`, `baseline`, `healer`, `lost_replicas`, `repairer`, `report`, `startup_throttle`,
+//! `poll`, `diff`, `sweep`, `baseline`, `healer`, `lost_replicas`, `repairer`, `report`, `startup`, `startup_throttle`,
 //! `poll_limiter`, `watches`, `supervisor`.
 
 pub mod next;
@@ -56,6 +56,8 @@ pub(crate) mod repairer;
 
 pub(crate) mod report;
 pub(crate) mod restarts;
+
+mod startup;
 
 pub(crate) mod startup_throttle;
 

@@ -44,7 +44,8 @@ use crate::{
         poll_limiter::{self, Slot},
         poller::{Poller, is_pending_master_replacement},
         retry,
-        startup_throttle::{Permit, StartupThrottle},
+        startup::Startup,
+        startup_throttle::StartupThrottle,
         step::{Act, AttemptResult, Step},
         worker_handle::WorkerHandle,
     },
@@ -182,7 +183,13 @@ impl Worker {
 
     async fn work(&mut self) {
         let handle = Arc::clone(&self.handle);
-        let mut permit = Box::pin(self.startup_permit()).await;
+        let startup = Startup {
+            shared: &self.shared,
+            throttle: &self.throttle,
+            cluster: self.cluster,
+            handle: &handle,
+        };
+        let mut permit = Box::pin(startup.wait()).await;
         let mut slot = None;
         while !(handle.should_release() && self.jobs.is_empty()) {
             // Boxed, because a waiting worker would otherwise keep the memory of its largest future.
@@ -220,32 +227,6 @@ impl Worker {
             }
         }
         Box::pin(self.release()).await;
-    }
-
-    /// Waits for a startup permit, so that clusters with open operations start first. The caller keeps it
-    /// until the first poll ends.
-    async fn startup_permit(&self) -> Option<Permit> {
-        tokio::select! {
-            biased;
-            () = self.wait_for_work() => None,
-            permit = self.throttle.acquire() => permit,
-        }
-    }
-
-    /// Resolves when there is more to do than polling: an operation, a release, or a read error for the first
-    /// iteration to handle.
-    async fn wait_for_work(&self) {
-        while !self.handle.should_release() && self.is_idle().await.unwrap_or(false) {
-            tokio::select! {
-                () = self.handle.wake.notified() => {}
-                () = self.handle.park.cancelled() => return,
-            }
-        }
-    }
-
-    async fn is_idle(&self) -> Result<bool, TaskError> {
-        let view = self.shared.view().await?;
-        Ok(operation::query::open_count(&*view, self.cluster, 1)? == 0)
     }
 
     /// Frees the subjects of the executes that have started.

@@ -264,6 +264,31 @@ async fn bay_with_an_open_operation_resumes_before_idle_bays_are_polled() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_owner_watches_all_nodes_first_and_polls_a_failed_one_out_of_turn() {
+    let rig = Fixture::new().await;
+    let template = rig.template(swarm()).await;
+    let mut creations = Vec::new();
+    for _ in 0..80 {
+        creations.push(rig.begin_with(rig.rng.creation("local", template)).await.1);
+    }
+    for operation in creations {
+        rig.ended(operation).await;
+    }
+    // The first 16 need not queue, so this is the last in the queue.
+    rig.outside.world(|world| world.watches_until_failure = Some(64));
+    (0..80).for_each(|_| rig.outside.script("look", ScriptedFault::Slow(Duration::from_secs(1))));
+    let before = rig.outside.journal().len();
+    let rig = rig.crash().await;
+    called(&rig.outside, "watch_nodes", 64).await;
+    sleep(Duration::from_millis(300)).await;
+    let looks =
+        || rig.outside.journal().split_off(before).iter().filter(|called| called.what == "look").count();
+    assert_eq!(looks(), 16 + 16 + 1, "two turns, and the cluster with the failed node");
+    sleep(Duration::from_secs(5)).await;
+    assert!(looks() >= 80, "{}", looks());
+}
+
+#[tokio::test(start_paused = true)]
 async fn health_is_unknown_until_polling_resumes() {
     let mut group = Group::listened(Receiver::default()).await;
     let (bay, owner) = group.bay_of_a_follower().await;

@@ -108,6 +108,8 @@ pub(crate) struct World {
     hints: Option<broadcast::Sender<Hint>>,
     /// Whether each cluster has an event stream of its own, as with Kubernetes.
     pub(crate) separate_streams: bool,
+    /// The number of watches of nodes until one sees a failure; `None` if the engine has no such watch.
+    pub(crate) watches_until_failure: Option<u32>,
     /// The status that another cluster's poll has just received.
     pub(crate) recent_look: Option<ObservedEngine>,
 }
@@ -559,6 +561,18 @@ impl Engine for ScriptedBackend {
             stream::unfold(told, |mut told| async move { Some((Ok(told.recv().await.ok()?), told)) })
         });
         Some(Watch { endpoint: format!("memory://{:?}", self.stream), hints: told.boxed() })
+    }
+    async fn watch_nodes(&self) -> Result<Option<BoxStream<'static, Result<Hint, Error>>>, Error> {
+        if self.world(|world| world.watches_until_failure.is_none()) {
+            return Ok(None);
+        }
+        self.call("watch_nodes", 0, |world| {
+            let left = world.watches_until_failure.map(|left| left.wrapping_sub(1));
+            world.watches_until_failure = left;
+            let hint = Hint { cluster: ClusterId::default(), about: About::Machines };
+            Ok(Some(stream::iter((left == Some(0)).then_some(Ok(hint))).chain(stream::pending()).boxed()))
+        })
+        .await
     }
     async fn look(&self) -> Result<ObservedEngine, Error> {
         self.call("look", 0, |world| {

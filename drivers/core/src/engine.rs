@@ -138,6 +138,13 @@ pub trait Engine: Send + Sync {
         None
     }
 
+    /// Reads the nodes' readiness, and returns hints as [`watch`](Self::watch) does, but only about them. The
+    /// first comes at once if a node is not ready. Returns `None` unless that costs much less than a poll.
+    /// Timeout: [`limit::LOOK`].
+    async fn watch_nodes(&self) -> Result<Option<BoxStream<'static, Result<Hint, Error>>>, Error> {
+        Ok(None)
+    }
+
     /// Returns whether nodes must be drained before they are taken out of service, and removed from the
     /// engine afterwards.
     fn drains(&self) -> bool {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use drivers_core::{
-    Bytes, DesiredWorkload, Engine, Error, Execution, LogOptions, Mark, NodeCoverage, ObservedEngine,
+    Bytes, DesiredWorkload, Engine, Error, Execution, Hint, LogOptions, Mark, NodeCoverage, ObservedEngine,
     ObservedWorkload, Progress, Watch, WorkloadName,
     engine::{Drain, EngineNode, JoinToken, NodeDrain, NodeReport, Session},
     limit,
@@ -190,6 +190,14 @@ impl Engine for KubernetesEngine {
             endpoint,
             hints: watch::hints(&self.client, self.cluster, self.namespace_on_server.is_none()),
         })
+    }
+
+    async fn watch_nodes(&self) -> Result<Option<BoxStream<'static, Result<Hint, Error>>>, Error> {
+        // On a shared server, one failed node would hint at all its clusters.
+        if self.namespace_on_server.is_some() {
+            return Ok(None);
+        }
+        with_timeout(limit::LOOK, "list its nodes", watch::nodes(&self.client, self.cluster)).await.map(Some)
     }
 
     fn drains(&self) -> bool {

@@ -92,6 +92,16 @@ pub(crate) fn hints(
     stream::select_all(kinds.map(|kind| Watcher::new(Arc::clone(client), cluster, kind).stream())).boxed()
 }
 
+/// Lists the nodes, and returns the hints about them.
+pub(crate) async fn nodes(
+    client: &Arc<Client>,
+    cluster: ClusterId,
+) -> Result<BoxStream<'static, Result<Hint, Error>>, CallError> {
+    let mut watcher = Watcher::new(Arc::clone(client), cluster, Kind::Machines);
+    watcher.list().await?;
+    Ok(watcher.stream())
+}
+
 /// The response of an open watch.
 struct Events {
     body: BoxStream<'static, Result<Bytes, Error>>,

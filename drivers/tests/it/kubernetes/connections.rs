@@ -157,3 +157,17 @@ async fn a_handshake_without_a_response_counts_as_unreachable() {
         super::engine(&format!("https://{}", listener.local_addr().unwrap())).look().await.unwrap_err();
     assert!(matches!(&error, Error::Broken(message) if message.contains("timed out")), "{error}");
 }
+
+#[tokio::test]
+async fn a_watch_of_the_nodes_alone_shows_an_earlier_and_a_later_failure() {
+    let server = Server::start();
+    assert!(server.engine("attach", 1).watch_nodes().await.unwrap().is_none());
+    let engine = server.engine("openstack", 2);
+    let opened_before = engine.watch_nodes().await.unwrap().unwrap();
+    assert_eq!(server.requests(), [("/api/v1/nodes".to_owned(), 1)].into());
+    server.fake.with(|api| api.set_ready("n1", "Unknown"));
+    let opened_after = engine.watch_nodes().await.unwrap().unwrap();
+    for mut hints in [opened_before, opened_after] {
+        assert_eq!(next(&mut hints).await, About::Machines);
+    }
+}
