@@ -89,6 +89,10 @@ impl Selector {
                 *input = self.read_string(start, input);
                 continue;
             }
+            if let Some(depth) = self.skipped {
+                *input = self.skip(depth, input);
+                continue;
+            }
             *input = rest;
             if let Some(start) = self.read_syntax(*byte) {
                 let text = self.kept.split_off(start);
@@ -111,26 +115,48 @@ impl Selector {
         }
     }
 
-    /// Reads a byte outside of strings. Returns the position of the item that it ends.
-    fn read_syntax(&mut self, byte: u8) -> Option<usize> {
-        if self.skipped == Some(0) && matches!(byte, b',' | b'}') {
-            self.skipped = None;
+    /// Passes over an unwanted field in which `depth` brackets are open, and returns the rest of the input. Most
+    /// of a response is read here.
+    fn skip<'a>(&mut self, mut depth: usize, mut input: &'a [u8]) -> &'a [u8] {
+        while let [byte, rest @ ..] = input {
+            match byte {
+                b',' | b'}' if depth == 0 => {
+                    self.skipped = None;
+                    return input;
+                }
+                b'{' | b'[' => depth += 1,
+                b'}' | b']' => depth = depth.saturating_sub(1),
+                b'"' => {
+                    let Some(after) = rest.get(self.string_length(rest) + 1..) else {
+                        self.string = Some(self.kept.len());
+                        input = &[];
+                        break;
+                    };
+                    input = after;
+                    continue;
+                }
+                _ => {}
+            }
+            input = rest;
         }
-        match (byte, &mut self.skipped) {
-            (b'"', Some(_)) => self.string = Some(self.kept.len()),
-            (b'{' | b'[', Some(depth)) => *depth += 1,
-            (b'}' | b']', Some(depth)) => *depth = depth.saturating_sub(1),
-            (_, Some(_)) | (b' ' | b'\t' | b'\r' | b'\n', None) => {}
-            (b'"', None) => {
+        self.skipped = Some(depth);
+        input
+    }
+
+    /// Reads a byte outside of strings and unwanted fields. Returns the position of the item that it ends.
+    fn read_syntax(&mut self, byte: u8) -> Option<usize> {
+        match byte {
+            b' ' | b'\t' | b'\r' | b'\n' => {}
+            b'"' => {
                 self.string = Some(self.kept.len());
                 self.kept.push(byte);
             }
-            (b'{' | b'[', None) => {
+            b'{' | b'[' => {
                 self.open.push(self.kept.len());
                 self.kept.push(byte);
                 self.expects_name = byte == b'{';
             }
-            (b'}' | b']', None) => {
+            b'}' | b']' => {
                 self.kept.push(byte);
                 self.expects_name = false;
                 let start = self.open.pop()?;
@@ -143,21 +169,36 @@ impl Selector {
                 return ends_item.then_some(start);
             }
             // The comma is written once the next name turns out to be wanted.
-            (b',', None) if self.open.last().is_some_and(|start| self.kept[*start] == b'{') => {
+            b',' if self.open.last().is_some_and(|start| self.kept[*start] == b'{') => {
                 self.expects_name = true
             }
-            (_, None) => self.kept.push(byte),
+            _ => self.kept.push(byte),
         }
         None
     }
 
-    /// Reads up to the end of the string at `start`, and returns the rest of the input.
-    fn read_string<'a>(&mut self, start: usize, input: &'a [u8]) -> &'a [u8] {
+    /// Returns the number of bytes before the quote that ends the current string, or the length of the input.
+    fn string_length(&mut self, input: &[u8]) -> usize {
         let mut end = 0;
-        while end < input.len() && (self.is_escaped || input[end] != b'"') {
-            self.is_escaped = !self.is_escaped && input[end] == b'\\';
+        while end < input.len() {
+            if std::mem::take(&mut self.is_escaped) {
+                end += 1;
+                continue;
+            }
+            let Some(distance) = memchr::memchr2(b'"', b'\\', &input[end..]) else { break };
+            end += distance;
+            if input[end] == b'"' {
+                return end;
+            }
+            self.is_escaped = true;
             end += 1;
         }
+        input.len()
+    }
+
+    /// Reads up to the end of the string at `start`, and returns the rest of the input.
+    fn read_string<'a>(&mut self, start: usize, input: &'a [u8]) -> &'a [u8] {
+        let end = self.string_length(input);
         if self.skipped.is_none() {
             let room = (start + self.fields.max_text).saturating_sub(self.kept.len());
             self.kept.extend_from_slice(&input[..end.min(room)]);
