@@ -229,6 +229,9 @@ pub(crate) struct Rotation {
     /// that dropped that CA earlier would cut the others off from their annotation.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_user: bool,
+    /// The time of the first such request.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub noticed_ms: Option<u64>,
 }
 
 impl Rotation {

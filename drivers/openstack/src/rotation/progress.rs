@@ -19,6 +19,9 @@ use crate::{
 const PHASE_MS: u64 = 15 * 60_000;
 /// Nodes that have not made a request are notified this often.
 const NOTIFY_MS: u64 = 30_000;
+/// After a user's notification has reached one node, the others have this long. A dead node must not keep the owner
+/// locked out, because only the owner can replace it.
+const GATHER_MS: u64 = 2 * 60_000;
 /// A CA that expires within this time is renewed. No operation lasts longer.
 const RENEWAL_MS: u64 = 24 * 3_600_000;
 
@@ -42,10 +45,7 @@ pub(super) fn begin(
     }
     // The last rotation has succeeded, or has stopped before any master could switch.
     let kept_signer = |last: &Rotation| {
-        // One that has waited in vain for its user has changed no node, and the next checks their CA again.
-        last.awaits_user
-            || last.ca == fingerprint(current.certificate_pem())
-            || (last.masters_have_key && !last.is_switching)
+        last.ca == fingerprint(current.certificate_pem()) || (last.masters_have_key && !last.is_switching)
     };
     Ok(Rotation {
         operation,
@@ -56,7 +56,8 @@ pub(super) fn begin(
         problem: None,
         renewed,
         masters_have_key: state.head.rotation.as_ref().is_none_or(kept_signer),
-        awaits_user: false,
+        awaits_user: state.head.rotation.as_ref().is_some_and(|last| last.awaits_user),
+        noticed_ms: None,
     })
 }
 
@@ -103,11 +104,16 @@ pub(super) fn is_unnoticed(state: &State) -> bool {
     state.followers.values().all(|follower| Some(&follower.operation) != operation)
 }
 
-/// Starts the first phase of a rotation that has waited for its user, once all nodes poll.
+/// Starts the first phase of a rotation that has waited for its user, once the nodes poll.
 pub(super) fn end_wait_for_user(state: &mut State, now_ms: u64) {
+    if is_unnoticed(state) {
+        return;
+    }
     let operation = state.head.rotation.as_ref().map(|rotation| &rotation.operation);
     let all_poll = following(state).all(|(_, follower)| Some(&follower.operation) == operation);
-    if let Some(rotation) = state.head.rotation.as_mut().filter(|rotation| rotation.awaits_user && all_poll) {
+    let Some(rotation) = state.head.rotation.as_mut().filter(|rotation| rotation.awaits_user) else { return };
+    let noticed_ms = *rotation.noticed_ms.get_or_insert(now_ms);
+    if all_poll || now_ms.saturating_sub(noticed_ms) >= GATHER_MS {
         rotation.awaits_user = false;
         rotation.problem = None;
         rotation.phase_ms = now_ms;
@@ -117,8 +123,7 @@ pub(super) fn end_wait_for_user(state: &mut State, now_ms: u64) {
 /// Returns the names of the nodes that have made no request in this rotation, if it is time to notify them.
 pub(super) fn silent_nodes(state: &State, now_ms: u64) -> Vec<String> {
     let Some(rotation) = &state.head.rotation else { return Vec::new() };
-    let is_recent = |last_ms: u64| now_ms.saturating_sub(last_ms) < NOTIFY_MS;
-    if rotation.awaits_user || rotation.notified_ms.is_some_and(is_recent) {
+    if rotation.notified_ms.is_some_and(|last_ms| now_ms.saturating_sub(last_ms) < NOTIFY_MS) {
         return Vec::new();
     }
     let silent = following(state).filter(|(_, follower)| follower.operation != rotation.operation);
