@@ -45,9 +45,10 @@ pub(crate) fn test() -> Result<()> {
             chaos(&program("jeroboam"), &variables, &[&["quick"], &campaigns[..]].concat())
         })?;
         // The quickstart mostly waits.
-        side_by_side(|| sequence_sample(&steps, &["--seconds", "60"]), || manual(&steps))
+        side_by_side(|| drawn_sequences(&steps, &["--seconds", "60"]), || manual(&steps))
     };
-    side_by_side(in_real_time, || simulations(&steps, 20))?;
+    let in_simulated_time = || simulations(&steps, 20).and_then(|()| former_failures(&steps));
+    side_by_side(in_real_time, in_simulated_time)?;
     steps.summarize("test")
 }
 
@@ -74,13 +75,19 @@ fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
         clients::install(CLIENTS).map(|()| variables.extend(clients::variables()))
     })?;
     steps.run("tests", || nextest::run(&["-E", OTHERS], &variables))?;
-    sequence_sample(steps, &["--count", "300"])?;
+    former_failures(steps)?;
+    drawn_sequences(steps, &["--count", "300"])?;
     side_by_side(|| with_real_programs(steps, &variables), || simulations(steps, 200))
 }
 
-fn sequence_sample(steps: &Steps, limit: &[&str]) -> Result<()> {
+/// Like the simulations, they use only idle time.
+fn former_failures(steps: &Steps) -> Result<()> {
     let tester = program("sequences");
-    steps.run("sequences that have failed before", || cmd!("{tester} regressions").run())?;
+    steps.run("sequences that have failed before", || cmd!("{tester} regressions").in_idle_time().run())
+}
+
+fn drawn_sequences(steps: &Steps, limit: &[&str]) -> Result<()> {
+    let tester = program("sequences");
     steps.run("drawn sequences", || cmd!("{tester} draw {limit...}").run())
 }
 
