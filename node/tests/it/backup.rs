@@ -162,6 +162,16 @@ fn schedule_keeps_the_newest_files_and_reports_them() {
     assert_eq!(member.stop(), Some(0));
     let kept = fs::read_dir(&backups).unwrap().map(|entry| entry.unwrap().path()).max().unwrap();
     assert_eq!(json(&member, &["backup", "verify", kept.to_str().unwrap()])["member"], 1);
+
+    fs::write(&kept, "").unwrap();
+    member.set("backup.directory", backups.to_str().unwrap());
+    member.start(&["--set=backup.interval=6h"]);
+    let is_whole = |entry: fs::DirEntry| {
+        crate::run(&["backup", "verify", entry.path().to_str().unwrap()]).status.success()
+    };
+    wait_until("a damaged backup has a successor", || {
+        fs::read_dir(&backups).unwrap().flatten().any(is_whole)
+    });
 }
 
 #[test]

@@ -120,3 +120,20 @@ fn a_key_file_without_the_active_key_and_a_configuration_that_cannot_start_are_r
     .unwrap();
     assert!(complaint(&member.ask(&["config", "reload"])).contains("missing.pem"));
 }
+
+#[test]
+fn the_warning_about_the_log_filter_follows_a_reload() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("jeroboam.toml");
+    fs::write(&file, "log.filter = 'inof'").unwrap();
+    let mut member = Member::new(directory.path());
+    member.config = testkit::member::Config::FlagsOver(file.clone());
+    member.settings.retain(|key, _| key != "log.filter");
+    member.start(&BOOTSTRAP);
+    member.status_with("unknown name inof");
+    for (filter, is_unknown) in [("info", false), ("info,rfat=debug", true)] {
+        fs::write(&file, format!("log.filter = '{filter}'")).unwrap();
+        said(&member.ask(&["config", "reload"]));
+        assert_eq!(member.status().contains("unknown name"), is_unknown, "{filter}");
+    }
+}

@@ -8,6 +8,9 @@ use std::str::FromStr as _;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
 
+/// As in `default.toml`.
+pub(super) const DEFAULT: &str = "info,openraft=error,openraft::raft=off";
+
 /// The levels of oslo.log that have other names here.
 const ALIASES: [(&str, &str); 3] = [("warning", "warn"), ("critical", "error"), ("fatal", "error")];
 
@@ -33,7 +36,6 @@ pub(super) struct Filter {
 pub(super) fn read(text: &str) -> Result<Filter, String> {
     let mut directives = Vec::new();
     let mut unknown_targets = Vec::new();
-    let mut has_unknown_word = false;
     for directive in text.split(',').map(str::trim) {
         match directive.rsplit_once('=') {
             // A span's fields have commas and equals signs of their own.
@@ -47,16 +49,14 @@ pub(super) fn read(text: &str) -> Result<Filter, String> {
             None if LevelFilter::from_str(own_level(directive)).is_ok() || is_target(directive) => {
                 directives.push(own_level(directive).to_owned());
             }
-            // Released versions start with it. A misspelt level must not hide the warning about itself.
-            None => {
-                unknown_targets.push(directive.to_owned());
-                has_unknown_word = true;
-            }
+            // Released versions start with it.
+            None => unknown_targets.push(directive.to_owned()),
         }
     }
     // Without a level for all targets, not even a fatal error would be logged.
     if directives.iter().all(|directive| directive.is_empty() || LevelFilter::from_str(directive).is_err()) {
-        let level = if has_unknown_word { "info" } else { "error" };
+        // A misspelt word must not hide the warning about itself.
+        let level = if unknown_targets.is_empty() { "error" } else { DEFAULT };
         directives.insert(0, level.to_owned());
     }
     let directives = directives.join(",");
@@ -91,12 +91,13 @@ mod tests {
             assert_eq!(read(valid).map(|filter| filter.unknown_targets), Ok(Vec::new()), "{valid}");
         }
         for (text, directives, word) in
-            [("inof", "info", "inof"), ("inf", "info", "inf"), ("warn,verbose", "warn", "verbose")]
+            [("inof", DEFAULT, "inof"), ("inf", DEFAULT, "inf"), ("warn,verbose", "warn", "verbose")]
         {
             let expected =
                 Filter { directives: directives.to_owned(), unknown_targets: vec![word.to_owned()] };
             assert_eq!(read(text), Ok(expected));
         }
+        assert!(include_str!("default.toml").contains(&format!("filter = {DEFAULT:?}")));
         assert!(read("raft=loud").is_err());
         assert_eq!(read("info,rfat=debug").unwrap().unknown_targets, ["rfat"]);
     }

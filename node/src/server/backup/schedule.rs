@@ -9,7 +9,7 @@
 
 use std::{
     fs,
-    io::{self, ErrorKind},
+    io::{self, BufReader, ErrorKind},
     os::unix::fs::DirBuilderExt as _,
     path::PathBuf,
     time::Duration,
@@ -17,6 +17,7 @@ use std::{
 
 use anyhow::Context as _;
 use jiff::{Timestamp, civil::DateTime, tz::Offset};
+use storage::backup::Reader;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -133,16 +134,12 @@ impl Scheduler {
         Ok(())
     }
 
-    /// Returns the time until the newest file is one interval old. An unreadable directory is reported by the
-    /// backup that follows.
+    /// Returns the time until the newest file is one interval old. Without a whole one, a backup is due
+    /// now, and reports an unreadable directory.
     async fn first_delay(&self) -> Duration {
         let files = self.files.clone();
-        let all = blocking(move || files.list()).await.unwrap_or_default();
         let now = timestamp(self.backups.handle.platform().wall.now_ms());
-        // A file from before the clock went back has no known age.
-        let Some((newest, _)) = all.into_iter().rfind(|(created, _)| *created <= now) else {
-            return Duration::ZERO;
-        };
+        let Ok(newest) = blocking(move || files.newest_if_whole(now)).await else { return MIN_PAUSE };
         self.state.metrics.last_success.set(newest.as_second());
         self.interval.saturating_sub(now.duration_since(newest).try_into().unwrap_or_default())
     }
@@ -228,6 +225,19 @@ impl Files {
             .collect();
         found.sort();
         Ok(found)
+    }
+
+    /// Returns the time of the newest backup, and fails if there is none or it is damaged.
+    fn newest_if_whole(&self, now: Timestamp) -> anyhow::Result<Timestamp> {
+        // A file from before the clock went back has no known age.
+        let newest = self.list()?.into_iter().rfind(|(created, _)| *created <= now);
+        let (created, path) = newest.context("there is no backup")?;
+        let verified = Reader::open(BufReader::new(fs::File::open(&path)?)).and_then(Reader::verify);
+        if let Err(error) = &verified {
+            tracing::error!(file = %path.display(), %error, "the newest backup is damaged; taking another");
+        }
+        verified?;
+        Ok(created)
     }
 
     /// Starts a new file, after removing those that a crash left unfinished.

@@ -108,7 +108,9 @@ fn backups(statuses: &Statuses) -> Option<Condition> {
         let is_development = details(statuses).any(|(_, details)| details.is_development);
         let mut condition = no_backups();
         if responding < statuses.len() {
-            "no member that responds takes scheduled backups".clone_into(&mut condition.problem);
+            condition.problem = "no member that responds takes scheduled backups".to_owned();
+            condition.remedy =
+                format!("start the others; if none of them has a schedule, {}", condition.remedy);
         }
         return (all_tell && !is_development).then_some(condition);
     }

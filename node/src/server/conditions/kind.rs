@@ -22,6 +22,7 @@ kinds! {
     CLOCK = "clock";
     DIRECTORY = "directory";
     DISK_SPACE = "disk_space";
+    DRIVER_WITHDRAWN = "driver_withdrawn";
     KEY_ONLY_IN_MEMORY = "key_only_in_memory";
     MASTER_KEY = "master_key";
     NEXT_START = "next_start";

@@ -69,7 +69,7 @@ impl Conditions {
         Self {
             sources: Arc::new(sources),
             is_development: config.cluster.is_development,
-            configured: configuration::check(config).into(),
+            configured: configuration::until_restart(config).into(),
             checked: Arc::new(Mutex::new(checked)),
         }
     }
@@ -108,7 +108,10 @@ impl Conditions {
         // The more specific condition has the better remedy.
         own.extend(checked.files.clone().filter(|_| refused.is_empty()));
         own.extend(checked.directories.iter().chain(checked.services.iter().flatten()).cloned());
+        own.extend(checked.withdrawn.iter().map(|driver| withdrawn(driver)));
         drop(checked);
+        let unknown_targets = self.sources.diagnostics.upgrade().map(|own| own.unknown_log_targets());
+        own.extend(configuration::of_log_filter(&unknown_targets.unwrap_or_default()));
         own.extend(refused);
         own.extend(self.failing_tasks());
         own.extend(self.disk_space());
@@ -246,6 +249,13 @@ impl Conditions {
 /// Returns the condition for an alarm of Raft, or of a member from before there were conditions.
 pub(super) fn raft_alarm(alarm: &str) -> Condition {
     kind::RAFT.alarm(alarm, "see docs/operating/troubleshooting.md").forbidding(RestartScope::Group)
+}
+
+fn withdrawn(driver: &str) -> Condition {
+    let problem =
+        format!("the driver {driver} takes no clusters, because only this member cannot use its services");
+    let remedy = "follow the member's warning about that service; until then, keep another member with the driver undrained";
+    kind::DRIVER_WITHDRAWN.warning(problem, remedy).about(driver)
 }
 
 fn key_only_in_memory(reason: &str, remedy: &str) -> Condition {

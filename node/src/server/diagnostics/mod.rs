@@ -80,6 +80,11 @@ impl Diagnostics {
         self.reloader.settings()
     }
 
+    /// Returns the words of the log filter in effect that name nothing.
+    pub(crate) fn unknown_log_targets(&self) -> Vec<String> {
+        self.reloader.unknown_log_targets()
+    }
+
     /// Records the digests of the settings that the member starts with.
     pub(crate) fn set_settings(&self, settings: Fingerprint) {
         self.reloader.set_settings(settings);

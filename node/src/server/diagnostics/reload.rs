@@ -83,6 +83,7 @@ struct State {
     /// Their digests; empty until the member has started.
     settings: Fingerprint,
     report_dir: Option<PathBuf>,
+    unknown_log_targets: Vec<String>,
     /// The outcome of the last reload, for the report.
     last: Value,
 }
@@ -102,6 +103,7 @@ impl Reloader {
             layers: config.layers.clone(),
             settings: Fingerprint::default(),
             report_dir: config.log.report_dir.clone(),
+            unknown_log_targets: config.log.unknown_targets.clone(),
             last: "none since the start".into(),
         };
         let sources = config.layers.sources().clone();
@@ -125,6 +127,10 @@ impl Reloader {
 
     pub(super) fn report_dir(&self) -> Option<PathBuf> {
         self.state().report_dir.clone()
+    }
+
+    pub(super) fn unknown_log_targets(&self) -> Vec<String> {
+        self.state().unknown_log_targets.clone()
     }
 
     pub(super) fn settings(&self) -> Fingerprint {
@@ -237,6 +243,7 @@ impl Reloader {
         let (applied, restart_required) = state.layers.adopt(&config.layers, is_reloadable);
         state.settings.adopt(settings, is_reloadable);
         state.report_dir = config.log.report_dir;
+        state.unknown_log_targets = config.log.unknown_targets;
         Ok(Reloaded { applied, restart_required, warnings })
     }
 

@@ -181,6 +181,7 @@ fn a_member_offers_no_driver_that_only_it_cannot_use() {
     site.restart_with(number, &[("drivers.openstack.snapshot_store", own_store.to_str().unwrap())]);
     let offering = || said(&site.member(number).ask(&["member", "list"])).matches("openstack").count();
     wait_until("it has withdrawn the driver", || offering() == 2);
+    site.expect(number, "warning", "driver_withdrawn", "openstack");
     fs::create_dir(&own_store).unwrap();
     wait_until("it offers the driver again", || offering() == 3);
 }

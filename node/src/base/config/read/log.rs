@@ -3,7 +3,7 @@
 use std::io::{IsTerminal as _, stderr};
 
 use super::{Error, Reader};
-use crate::base::config::{Format, Layers, Log, Sources, log_filter};
+use crate::base::config::{Format, Log, log_filter};
 
 const FILTER: &str = "log.filter";
 
@@ -20,22 +20,14 @@ impl Reader<'_> {
                 );
             }
         };
-        let filter =
-            log_filter::read(&self.filter_text()?).map_err(|reason| self.invalid(FILTER, &reason))?;
+        // An unset variable of a template gives an empty value.
+        let text = if self.is_set(FILTER)? { self.text(FILTER)? } else { log_filter::DEFAULT };
+        let filter = log_filter::read(text).map_err(|reason| self.invalid(FILTER, &reason))?;
         Ok(Log {
             format,
             filter: filter.directives,
             unknown_targets: filter.unknown_targets,
             report_dir: self.path("log.report_dir")?,
         })
-    }
-
-    fn filter_text(&self) -> Result<String, Error> {
-        if self.is_set(FILTER)? {
-            return Ok(self.text(FILTER)?.to_owned());
-        }
-        // An unset variable of a template gives an empty value.
-        let defaults = Layers::load(&Sources::default())?;
-        Ok(Reader::new(&defaults).text(FILTER)?.to_owned())
     }
 }
