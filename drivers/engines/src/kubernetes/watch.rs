@@ -52,7 +52,11 @@ const REOPEN_PAUSE: Duration = Duration::from_secs(1);
 /// per second.
 const BURST: usize = 256 << 10;
 const BURST_PAUSE: Duration = Duration::from_millis(50);
-const FIELDS: Fields = Fields::new(&[Metadata::FIELDS, CONDITIONS, &["object", "code", "message"]]);
+/// The fields of an event, and of the status that it has after an error.
+const EVENT: Fields = Fields::new(&[Metadata::FIELDS, CONDITIONS, &["object", "code", "message"]]);
+/// A list is read only for the readiness of nodes. A new owner reads thousands at once, so it does not parse
+/// their labels or the messages of their conditions.
+const LISTED: Fields = Fields::new(&[&["metadata", "name"], CONDITIONS]);
 /// The most consecutive relists without an event, so that a server which always responds 410 is not hammered.
 const MAX_RELISTS: u32 = 3;
 
@@ -231,7 +235,7 @@ impl Watcher {
         let body = self.client.stream(Sharing::Multiplexed, &path).await?;
         self.events = Some(Events {
             body,
-            selector: Selector::new(FIELDS, Layout::Stream),
+            selector: Selector::new(EVENT, Layout::Stream),
             unread: Bytes::new(),
             received: 0,
         });
@@ -246,7 +250,7 @@ impl Watcher {
                 self.ready.extend(readiness(item));
             }
         };
-        let version = first_page(&self.client, &path, FIELDS, visit).await?;
+        let version = first_page(&self.client, &path, LISTED, visit).await?;
         self.version = Some(version);
         // The node may have failed between the last poll and this list. A recovery is seen soon anyway, as
         // the cluster is unhealthy.
