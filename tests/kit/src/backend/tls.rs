@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use rcgen::{CertificateParams, Issuer, KeyPair};
+use rcgen::{CertificateParams, Issuer, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls::{
     RootCertStore, ServerConfig,
     crypto::aws_lc_rs,
@@ -34,7 +34,8 @@ impl Tls {
     pub fn issue_for_all(ca_certificate: &str, ca_key: &str, names: &[String]) -> Result<Self, Error> {
         let issue = || {
             let issuer = Issuer::from_ca_cert_pem(ca_certificate, KeyPair::from_pem(ca_key)?)?;
-            let key = KeyPair::generate()?;
+            // As that of a cluster's API server. The default, P-384, would cost a client several times as much.
+            let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
             let mut params = CertificateParams::new(names)?;
             // Python demands it from 3.13 on.
             params.use_authority_key_identifier_extension = true;

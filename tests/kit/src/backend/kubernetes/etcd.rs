@@ -30,7 +30,7 @@ pub fn tls(ca_key: &str, expires: Option<Duration>) -> Result<Tls, Error> {
 pub fn tls_of(ca_name: &str, ca_key: &str, expires: Option<Duration>) -> Result<Tls, Error> {
     let issue = || {
         let mut authority = CertificateParams::default();
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         authority.distinguished_name.push(DnType::CommonName, ca_name);
         let mut subject = CertificateParams::new(["localhost".to_owned()])?;
         if let Some(expires) = expires {
