@@ -62,7 +62,7 @@ def check_dashboard(group: Group, prometheus: Prometheus) -> None:
     passed(f"all {len(queries)} queries of the dashboard return data")
 
 
-def check_metrics(prometheus: Prometheus) -> None:
+def check_metrics() -> None:
     served = set()
     for member in MEMBERS:
         text = request(member, "/metrics", headers={"Accept": "text/plain; version=0.0.4"})[1].decode()
@@ -73,10 +73,15 @@ def check_metrics(prometheus: Prometheus) -> None:
 
     documented = set(re.findall(CURRENT_NAME, Path("docs/operating/monitoring.md").read_text()))
     assert served == documented, f"served or documented, but not both: {served ^ documented}"
+    passed("all of them are documented")
+
+
+def check_samples(prometheus: Prometheus) -> None:
+    """Runs after a fault, because a healthy group has no condition."""
     stored = set(prometheus.get("label/__name__/values"))
     used = set(re.findall(CURRENT_NAME, (SHIPPED / "alerts.yml").read_text()))
     assert used <= stored, f"the rules use metrics without samples: {used - stored}"
-    passed(f"all of them are documented, and the {len(used)} that the rules use have samples")
+    passed(f"the {len(used)} metrics that the rules use have samples")
 
 
 def check_healthy(prometheus: Prometheus) -> None:
@@ -101,6 +106,7 @@ def check_full_disk(group: Group, prometheus: Prometheus) -> None:
     with filler.open("wb") as file:
         os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(group.disk(2)).free - RESERVE_BYTES // 2)
     expect_alert(prometheus, "a full disk", ("JeroboamDiskFull", address(2)))
+    wait_for("its condition", lambda: prometheus.query('jeroboam_condition{kind="disk_space",severity="alarm"} == 1'))
     try:
         group.create_cluster("refused", "local", "swarm")
         raise AssertionError("the alert says that creates are refused")
@@ -129,9 +135,10 @@ def main() -> None:
     prometheus = Prometheus(directory)
     check_traces(group, collector)
     check_dashboard(group, prometheus)
-    check_metrics(prometheus)
+    check_metrics()
     check_healthy(prometheus)
     check_full_disk(group, prometheus)
+    check_samples(prometheus)
     check_lost_quorum(group, prometheus)
 
 
