@@ -313,6 +313,11 @@ test('the theme follows the system until it is switched', async (t) => {
   assert.equal(await background(), light);
 });
 
+test('the overview shows a condition with its remedy', async (t) => {
+  const page = await loggedIn(t, 'operator-token');
+  await page.getByText(/^Warning: no member takes scheduled backups\. Remedy: set backup\.directory/).waitFor();
+});
+
 test('clusters move on the ownership map when a member is killed', async (t) => {
   for (let number = 0; number < 12; number += 1) await group.createCluster('green-token', `green-${number}`, 'standard');
   const page = await loggedIn(t, 'operator-token');
