@@ -1,6 +1,6 @@
 //! Compares the nodes that the members would boot next with those that run.
 //!
-//! Each side becomes a [`Profile`]: the old one from the objects, the cloud and the static pods (`nodes`,
+//! Each side becomes a `Profile`: the old one from the objects, the cloud and the static pods (`nodes`,
 //! `control_plane`), and the new one from a [`NextNode`] that the driver has rendered. A setting in which they
 //! differ needs one of the `explanations`, or else is an obstacle.
 
