@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::Tenant;
-use crate::{group::wait_until, said};
+use crate::{Member, group::wait_until, said};
 
 #[test]
 fn a_cluster_goes_only_to_members_that_have_its_server() {
@@ -52,9 +52,11 @@ fn a_cluster_leaves_a_member_that_alone_cannot_reach_its_server() {
         member.start(&[]);
         member.status_with("2 of 2 voters up");
     }
-    let is_owned_by =
-        |number| said(&tenant.members[0].ask(&["ownership", "map", "--member", number])).contains("moved");
-    wait_until("the pin is honoured", || is_owned_by("2"));
-    tenant.members[0].status_with("the driver attach@lab takes no clusters");
-    wait_until("the cluster has moved", || is_owned_by("1"));
+    let first = &mut tenant.members[0];
+    let owns = |asked: &Member, number| {
+        said(&asked.ask(&["ownership", "map", "--member", number])).contains("moved")
+    };
+    wait_until("the pin is honoured", || owns(first, "2"));
+    first.status_with("the driver attach@lab takes no clusters");
+    wait_until("the cluster has moved", || owns(first, "1"));
 }
