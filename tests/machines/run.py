@@ -22,6 +22,7 @@ import clients
 import hand_built
 import hardware
 import maintenance
+import members as conductors
 import minors
 import node_checks
 import outages
@@ -71,7 +72,7 @@ GROUPS = {
 TOPOLOGY = [function.__name__ for function in GROUPS["topology"]]
 HARDWARE = [function.__name__ for function in GROUPS["hardware"]]
 # They run only when they are named, on clouds of their own.
-APART = {function.__name__ for functions in GROUPS.values() for function in functions}
+APART = {"forgotten_rotation", *(function.__name__ for functions in GROUPS.values() for function in functions)}
 OPENSTACK_ONLY = {
     "drift",
     "interrupted_rotation",
@@ -347,6 +348,27 @@ def interrupted_rotation() -> None:
     web.configure()
     assert eventually("the nodes", web.servers) == before
     web.wait_healthy()
+
+
+@step
+def forgotten_rotation() -> None:
+    """The members are restored to before a rotation. They name the cause, and its remedy replaces no node."""
+    before, backup = web.servers(), conductors.back_up()
+    web.change("ca", "rotate", "web")
+    web.configure()
+    conductors.restore(backup)
+    eventually("the finding", lambda: "[ca-unknown]" in str(web.show()["health_status_reason"]))
+    demo.cli("coe", "ca", "rotate", "web")
+    command = eventually("the instruction", lambda: (web.show()["status_reason"] or "").partition("`kubectl ")[2].rstrip("`"))
+    web.kubectl(*command.split())
+    web.wait("UPDATE_COMPLETE")
+    web.configure()
+    assert eventually("the nodes", web.servers) == before
+    web.wait_healthy()
+    start(web, pod("client", "master-000000"))
+    web.kubectl("expose", "deployment", "web", "--name", "restored", "--port", "80", "--target-port", "8080")
+    assert eventually("the new service", lambda: fetch(web, "client", "restored")).startswith("minion-")
+    web.kubectl("delete", "pod/client", "service/restored")
 
 
 @step
