@@ -8,7 +8,7 @@
 
 use std::time::Duration;
 
-use drivers_core::{Caller, Registry};
+use drivers_core::{Caller, Registry, engine_id};
 use model::{Command, command::MemberStarted, id::ClusterId, member::Member};
 use raft::{Handle, handle::Write, platform::Platform};
 use tokio::time::{Instant, sleep, timeout};
@@ -109,14 +109,27 @@ async fn follow_drivers(handle: &Handle, registry: &Registry, conditions: &Condi
         sleep(ENGINE_POLL).await;
         query_engines(handle, registry).await;
         let withdrawn = conditions.withdrawn_drivers();
-        let mut drivers = registry.names();
-        drivers.retain(|driver| !withdrawn.contains(driver));
+        let drivers = without(registry.names(), &withdrawn);
         if drivers != record.drivers {
             tracing::info!(?drivers, ?withdrawn, "the drivers that this member offers have changed");
             record.drivers = drivers;
             register(handle, record.clone()).await;
         }
     }
+}
+
+/// Removes withdrawn drivers and servers from the names that a member announces.
+fn without(mut names: Vec<String>, withdrawn: &[String]) -> Vec<String> {
+    names.retain(|name| !withdrawn.contains(name));
+    for (driver, _) in withdrawn.iter().map(|name| engine_id::split(name)) {
+        // A cluster that names no server needs only the driver, so that goes with its last server.
+        let has_server =
+            names.iter().any(|name| matches!(engine_id::split(name), (own, Some(_)) if own == driver));
+        if !has_server {
+            names.retain(|name| name != driver);
+        }
+    }
+    names
 }
 
 async fn register(handle: &Handle, record: Member) {
