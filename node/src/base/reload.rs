@@ -24,6 +24,9 @@ use crate::{
 pub(crate) const MASTER_KEYS: &str = "master keys";
 pub(crate) const PEER_CERTIFICATES: &str = "peer certificates";
 
+/// The time that a tool is assumed to need for replacing files that belong together.
+const REPLACEMENT_TIME: Duration = Duration::from_millis(500);
+
 /// Puts checked files into use. It cannot fail, so several jobs can take effect together or not at all.
 pub(crate) type Apply = Box<dyn FnOnce() + Send>;
 
@@ -80,6 +83,21 @@ impl ReloadJob {
     }
 }
 
+/// Calls `load`, and again after a pause if it refuses certificates. A start may come between the copies of a
+/// new key and of its certificate, and has no earlier version to keep.
+///
+/// # Errors
+/// Returns the error of the last attempt.
+pub(crate) async fn load_at_start<T>(load: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
+    match load() {
+        Err(Error::Certificates(_)) => {
+            tokio::time::sleep(REPLACEMENT_TIME).await;
+            load()
+        }
+        result => result,
+    }
+}
+
 /// Polls the files until `stop`. `poll_others` does the same for sources that are not files.
 pub(crate) async fn run(jobs: Vec<ReloadJob>, poll_others: impl Future, stop: CancellationToken) {
     let poll_files = join_all(jobs.iter().map(poll));
@@ -129,6 +147,18 @@ mod tests {
     use std::sync::atomic::{AtomicUsize, Ordering};
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_start_outlasts_the_replacement_of_a_key_and_its_certificate() {
+        let began = tokio::time::Instant::now();
+        let replaced_after = |time: Duration| {
+            let mismatch = || Error::Certificates("the key does not match".to_owned());
+            move || if began.elapsed() < time { Err(mismatch()) } else { Ok(()) }
+        };
+        load_at_start(replaced_after(Duration::from_millis(100))).await.unwrap();
+        let error = load_at_start(replaced_after(Duration::from_secs(60))).await.unwrap_err();
+        assert_eq!(error.to_string(), "the key does not match");
+    }
 
     #[tokio::test]
     async fn files_reload_once_at_start_and_then_on_change() {

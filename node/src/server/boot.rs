@@ -173,7 +173,7 @@ async fn prepare(config: &Config, platform: &Platform) -> Result<Prepared, Error
     for warning in policy.warnings() {
         tracing::warn!("api.policy: {warning}");
     }
-    let mut components = Components::load(config, platform)?;
+    let mut components = reload::load_at_start(|| Components::load(config, platform)).await?;
     let (keyring, key_poller) = encryption::keys(config).await?;
     require_key_for_trusts(config, keyring.as_ref())?;
     let listen = platform.network.listen(&config.api.listen).await;

@@ -29,6 +29,7 @@ use crate::{
         certificates::PeerCertificate,
         config::{self, Config},
         error::address_error,
+        reload,
     },
     server::discovery::{Discovery, Found, LocalPeer},
 };
@@ -69,7 +70,9 @@ pub(crate) async fn start(config: &Config, platform: &Platform) -> Result<Starte
     if let Some(settings) = &config.discovery {
         return Box::pin(start_with_discovery(config, settings, disk, platform)).await;
     }
-    let Plan { store, group, member, mode, certificate } = plan::plan(config, disk.clone(), platform)?;
+    let certificate = reload::load_at_start(|| plan::certificate(config)).await?;
+    let Plan { store, group, member, mode, certificate } =
+        plan::plan(config, certificate, disk.clone(), platform)?;
     if is_unprotected(config) {
         tracing::warn!(
             "{UNPROTECTED}; set cluster.record_dir, or remove cluster.bootstrap after the first start"

@@ -49,12 +49,24 @@ pub(crate) struct Plan {
     pub(super) certificate: Option<PeerCertificate>,
 }
 
+/// Reads the certificate of a member without discovery, if it has one.
+///
+/// # Errors
+/// Fails if its files are missing or do not belong together.
+pub(crate) fn certificate(config: &Config) -> Result<Option<PeerCertificate>, Error> {
+    config.peer.tls_dir.as_deref().map(PeerCertificate::load).transpose()
+}
+
 /// Opens the data directory, and decides how a member without discovery starts.
 ///
 /// # Errors
 /// Fails if the directory, the certificate and the configuration do not allow a start.
-pub(crate) fn plan(config: &Config, disk: Arc<RocksDisk>, platform: &Platform) -> Result<Plan, Error> {
-    let certificate = config.peer.tls_dir.as_deref().map(PeerCertificate::load).transpose()?;
+pub(crate) fn plan(
+    config: &Config,
+    certificate: Option<PeerCertificate>,
+    disk: Arc<RocksDisk>,
+    platform: &Platform,
+) -> Result<Plan, Error> {
     let store = open(disk, certificate.as_ref().and_then(|certificate| certificate.cluster_id))?;
     let identity = store.as_ref().map(|store| (store.identity().cluster, MemberId(store.identity().member)));
     let certificate_group = certificate.as_ref().and_then(PeerCertificate::group);

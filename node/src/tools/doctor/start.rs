@@ -126,7 +126,7 @@ fn rehearse(config: &Config, copy: &DirectoryCopy, platform: &Platform) -> Resul
             (Some(store), true) => return restarts(config, &store),
             _ => "the member will ask discovery.peers, and then create or join a Raft group".to_owned(),
         },
-        None => match plan::plan(config, disk, platform)? {
+        None => match plan::plan(config, plan::certificate(config)?, disk, platform)? {
             Plan { mode: StartMode::Restart, store: Some(store), .. } => return restarts(config, &store),
             Plan { mode: StartMode::Join(_), group, member, .. } => {
                 format!("the member will join Raft group {group} as member {member}")
