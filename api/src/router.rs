@@ -135,7 +135,7 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Get "/v1/clusters/{cluster}", NONE, Json, cluster::current::show),
     line!(Get "/v1/clusters/{cluster}/events", EVENTS, Json, cluster::events::list),
     line!(Patch "/v1/clusters/{cluster}", &["max_batch_size", "rollback"], Json, cluster::current::update),
-    line!(Delete "/v1/clusters/{cluster}", &["force"], Json, cluster::current::delete),
+    line!(Delete "/v1/clusters/{cluster}", &["delete_volumes", "force"], Json, cluster::deletion::delete),
     line!(Get "/v1/clusters/{cluster}/operations", &["limit", "state"], Json, operation::current::list),
     line!(Post "/v1/clusters/{cluster}/actions/resize", NONE, Json, cluster::actions::resize),
     line!(Post "/v1/clusters/{cluster}/actions/upgrade", NONE, Json, cluster::actions::upgrade),

@@ -17,7 +17,7 @@ use model::{
     id::{ClusterId, ContainerId, WorkloadId},
     nodegroup, operation,
     peer::{
-        Ended, ExecuteRequest, Grant, GrantRequest, Granted, LogsRequest, ObserveClusterRequest,
+        Dependents, Ended, ExecuteRequest, Grant, GrantRequest, Granted, LogsRequest, ObserveClusterRequest,
         ObserveClusterResponse, ObserveContainerRequest, ObserveContainerResponse, Obstacles, Output,
         OwnershipStatus, PodLogsRequest, ReleaseRequest,
         join::{JoinRequest, JoinResponse},
@@ -88,6 +88,9 @@ impl CallHandler for PeerService {
             }
             method::OBSTACLES => {
                 self.obstacles(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode)
+            }
+            method::DEPENDENTS => {
+                self.dependents(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode)
             }
             method::SURVEY => self.survey(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::RENEW_ADDRESS => self
@@ -302,6 +305,15 @@ impl PeerService {
             .map_err(|_| timed_out())?
             .map_err(|error| to_refusal(&error))?;
         Ok(Obstacles { obstacles: found })
+    }
+
+    async fn dependents(&self, id: ClusterId) -> Result<Dependents, Refused> {
+        let view = self.view().await?;
+        let worker = self.owned(&view, id)?;
+        let desired = self.cluster_view(&view, id)?.desired;
+        drop(view);
+        let list = async { self.shared.registry.provisioner(&desired)?.dependents(&desired).await };
+        self.shared.caller(id, worker.epoch, "show").makes(list).await.map_err(|error| to_refusal(&error))
     }
 
     async fn survey(&self, id: ClusterId) -> Result<model::cluster::resync::Findings, Refused> {

@@ -275,6 +275,7 @@ fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
         Command::ClusterResync(command) => cluster::resync::resync(context, command),
         Command::ClusterAdopt(command) => cluster::adoption::apply::adopt(context, *command),
         Command::AdoptionMove(command) => cluster::adoption::apply::advance(context, &command),
+        Command::ClusterProtect(command) => cluster::protection::protect(context, &command),
         Command::ClusterRestore(command) => cluster::restore::restore(context, &command),
         Command::ClusterAccess(command) => cluster::access::record(context, &command),
         Command::SnapshotCreate(command) => snapshot::apply::create(context, &command),

@@ -173,6 +173,7 @@ pub trait Capabilities: Debug + Sync {
         _after: Records<'_>,
         _rows: &[LedgerRow],
         _down: &[String],
+        _cluster_version: u32,
     ) -> Result<Vec<Machine>, String> {
         Err(format!("driver {} cannot change a running cluster", self.name()))
     }

@@ -45,6 +45,8 @@ pub mod method {
     pub const SURVEY: &str = "cluster.survey";
     /// [`super::ObserveClusterRequest`] → nothing, once the owner has recorded the request.
     pub const RENEW_ADDRESS: &str = "cluster.renew_address";
+    /// [`super::ObserveClusterRequest`] → [`super::Dependents`].
+    pub const DEPENDENTS: &str = "cluster.dependents";
     /// [`super::join::JoinRequest`] → [`super::join::JoinResponse`].
     pub const JOIN: &str = "cluster.join";
     /// [`super::TunnelRequest`] → stream of a master's bytes; to any member, which refuses unless it holds a
@@ -180,6 +182,28 @@ pub struct Orphan {
     /// The backend's ID.
     #[prost(string, tag = "5")]
     pub id: String,
+}
+
+/// The resources that a cluster's own software has created in the cloud.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Dependents {
+    /// The persistent volumes of Cinder CSI.
+    #[prost(message, repeated, tag = "1")]
+    pub volumes: Vec<Dependent>,
+    /// The load balancers of Services and Ingresses.
+    #[prost(message, repeated, tag = "2")]
+    pub load_balancers: Vec<Dependent>,
+}
+
+/// One of the [`Dependents`].
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Dependent {
+    /// The cloud's ID.
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// Its name in the cloud.
+    #[prost(string, tag = "2")]
+    pub name: String,
 }
 
 /// Asks the owner to poll a container now.

@@ -35,6 +35,14 @@ pub const VERSION: u32 = 23;
 /// to the workers, and give the Keystone webhook a certificate of its own.
 pub const NODE_DEFAULTS: u32 = 23;
 
+/// The cluster version from which a cluster's protection can change at once, and a deletion can include its
+/// persistent volumes.
+pub const DELETION_OPTIONS: u32 = 23;
+
+/// The cluster version from which labels set the [pace](crate::nodegroup::pace) of a roll, one upgrade can
+/// include all groups, and node labels and taints change in place.
+pub const ROLL_OPTIONS: u32 = 23;
+
 /// The cluster version from which a restore can name a zone.
 pub const RESTORE_ZONES: u32 = 23;
 
@@ -143,6 +151,8 @@ pub enum Gate {
     PortsOnMesos,
     /// A held cluster can be committed, as one must be that a backup from before its commit has brought back.
     CommitOfHeld,
+    /// A label [protects](crate::cluster::protection) a cluster against deletion.
+    DeletionProtection,
 }
 
 impl Gate {
@@ -167,9 +177,11 @@ impl Gate {
             Self::PausedUpdates | Self::ReservedPorts | Self::ObservedReasons | Self::ConcurrentExecutes => {
                 21
             }
-            Self::SeveralDeadMasters | Self::RequestsWithoutApi | Self::PortsOnMesos | Self::CommitOfHeld => {
-                23
-            }
+            Self::SeveralDeadMasters
+            | Self::RequestsWithoutApi
+            | Self::PortsOnMesos
+            | Self::CommitOfHeld
+            | Self::DeletionProtection => 23,
         };
         cluster_version >= since
     }
@@ -214,6 +226,12 @@ pub fn needed(command: &Command) -> u32 {
         Command::ClusterChange(command) if command.target.spec.label_version > 0 => {
             command.target.spec.label_version
         }
+        Command::ClusterProtect(_) => DELETION_OPTIONS,
+        Command::ClusterDelete(command) if command.deletes_volumes => DELETION_OPTIONS,
+        Command::ClustersDelete(command) if command.deletes.iter().any(|one| one.deletes_volumes) => {
+            DELETION_OPTIONS
+        }
+        Command::ClusterUpgrade(command) if !command.further_groups.is_empty() => ROLL_OPTIONS,
         Command::ClusterRestore(command) if command.zone.is_some() => RESTORE_ZONES,
         Command::ClusterChange(_)
         | Command::ClusterRestore(_)

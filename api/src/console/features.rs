@@ -2,9 +2,10 @@
 //! every request.
 
 use model::{
-    cluster::{Status, adoption::Need},
+    cluster::{Status, adoption::Need, protection},
     driver::{Capabilities, Subject},
     nodegroup, template,
+    version::{DELETION_OPTIONS, ROLL_OPTIONS},
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -12,7 +13,7 @@ use serde::Serialize;
 use super::require_enabled;
 use crate::{
     error::Error,
-    resource::cluster::{driver, operations::readable},
+    resource::cluster::{deletion, driver, operations::readable},
     rest::{call::Call, reply::Reply},
 };
 
@@ -32,9 +33,17 @@ pub(crate) struct Features {
     can_take_snapshot: bool,
     can_resize: bool,
     can_upgrade: bool,
+    /// Whether it has additional node groups that an upgrade can include.
+    can_upgrade_all_groups: bool,
     /// Whether flavors, labels and the number of masters can be changed.
     can_change: bool,
     can_run_containers: bool,
+    /// Whether a deletion would be refused because of the label `deletion_protection`.
+    is_protected: bool,
+    can_protect: bool,
+    /// Whether a deletion can include the persistent volumes, and whether it does by default.
+    can_delete_volumes: bool,
+    deletes_volumes: bool,
 }
 
 /// `GET /console/clusters/{cluster}`
@@ -55,7 +64,13 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
     let masters = nodegroup::query::counts(&groups).masters;
     let is_maintained = driver::maintains_clusters(call, &cluster.driver);
     let has_snapshots = is_maintained && call.app.settings.snapshots;
+    let cluster_version = model::meta::cluster_version(&*view)?;
+    let has_deletion_options = cluster_version >= DELETION_OPTIONS;
     Reply::json(&Features {
+        is_protected: protection::refusal(&cluster, cluster_version).is_some(),
+        can_protect: has_deletion_options && !protection::is_being_deleted(&cluster),
+        can_delete_volumes: has_deletion_options && is_maintained,
+        deletes_volumes: deletion::deletes_volumes_by_label(call, &cluster),
         has_own_nodes,
         has_servers: driver.is_some_and(Capabilities::creates_servers),
         has_kubeconfig: is_kubernetes && driver.is_some_and(|driver| driver.check_kubeconfig().is_ok()),
@@ -66,6 +81,9 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
         can_upgrade: has_own_nodes
             && takes_changes
             && driver.is_some_and(|driver| driver.check_upgrade(subject, masters).is_ok()),
+        can_upgrade_all_groups: is_maintained
+            && cluster_version >= ROLL_OPTIONS
+            && groups.iter().any(|group| !group.is_default),
         can_change: is_maintained && takes_changes,
         can_run_containers: !is_kubernetes && is_running,
         driver: cluster.driver,

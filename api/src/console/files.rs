@@ -40,6 +40,7 @@ const ASSETS: &[(&str, &str)] = embed![
     "choices.js",
     "classic.js",
     "cluster-actions.js",
+    "cluster-deletion.js",
     "cluster-list.js",
     "cluster-page.js",
     "console.css",

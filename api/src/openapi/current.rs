@@ -51,7 +51,8 @@ pub(super) const LINES: &[Line] = &[
     ),
     plain(
         "DELETE /v1/clusters/{cluster}",
-        "Deletes a cluster and its contents; with force, even if resources remain.",
+        "Deletes a cluster and its contents, unless it is protected; with force, even if resources remain; \
+         with delete_volumes, also its persistent volumes.",
     ),
     plain("GET /v1/clusters/{cluster}/operations", "Lists a cluster's operations, newest first."),
     fields(

@@ -1,5 +1,5 @@
 //! Dry runs: `Jeroboam-Dry-Run: true` on the requests that change a cluster's nodes, a template or a
-//! container, and on bulk deletion.
+//! container, and on the deletion of clusters.
 //!
 //! The request is handled as usual, but its command is applied to a throwaway overlay of the state
 //! ([`model::preview`]). The response is 200 with the resulting object, or the refusal that the request would

@@ -90,7 +90,7 @@ impl Route {
     /// Whether the route supports dry runs ([`crate::rest::dry_run`]).
     pub(crate) fn supports_dry_run(&self) -> bool {
         self.supports_sequence()
-            || (self.verb, self.path) == (Verb::Delete, "/v1/clusters")
+            || (self.verb == Verb::Delete && matches!(self.path, "/v1/clusters" | "/v1/clusters/{cluster}"))
             || ["/v1/jeroboam/import/", "/v1/clusters/{cluster}/actions/"]
                 .iter()
                 .any(|start| self.path.starts_with(start))

@@ -243,6 +243,14 @@ pub(crate) struct DryRun {
 }
 
 #[derive(Debug, Deserialize)]
+pub(crate) struct DeletionPlan {
+    pub(crate) deletes: Vec<Value>,
+    pub(crate) keeps: Vec<Value>,
+    /// Sentences about the parts that the lists may lack.
+    pub(crate) unlisted: Vec<String>,
+}
+
+#[derive(Debug, Deserialize)]
 pub(crate) struct PlannedOperation {
     pub(crate) kind: String,
 }

@@ -7,10 +7,11 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{
-    Client, Resolved,
+    Client,
     access::Access,
-    change::{Change, DEFAULT_TIMEOUT, Wait},
+    change::{Change, DEFAULT_TIMEOUT},
     confirm::{self, Consent},
+    deletion::Delete,
     events::Events,
     fields::{self, Pair, Patch, parse_pair},
     operation::Operation,
@@ -22,15 +23,14 @@ use super::{
 use crate::{
     Error,
     api::{
-        Request, decode,
+        Request,
         objects::{self, Document, Ledger, Resync},
-        printable, printable_or_empty,
     },
     parse_duration,
 };
 
-const CLUSTERS: &str = "clusters";
-const COLUMNS: [&str; 7] =
+pub(super) const CLUSTERS: &str = "clusters";
+pub(super) const COLUMNS: [&str; 7] =
     ["name", "status", "health_status", "master_count", "node_count", "project_id", "uuid"];
 
 #[derive(Debug, Subcommand)]
@@ -80,6 +80,9 @@ pub(crate) enum Cluster {
         /// together
         #[arg(long)]
         nodegroup: Option<String>,
+        /// Also upgrade the additional node groups, except those whose label upgrade_with_cluster is false
+        #[arg(long, conflicts_with = "nodegroup")]
+        all_nodegroups: bool,
         #[command(flatten)]
         rollout: Rollout,
     },
@@ -232,48 +235,6 @@ impl Create {
     }
 }
 
-#[derive(Debug, Args)]
-pub(crate) struct Delete {
-    #[command(flatten)]
-    target: Named,
-    #[command(flatten)]
-    wait: Wait,
-    /// Change nothing; show the cluster that would be deleted, and its project. Your right to delete it is
-    /// not checked
-    #[arg(long, conflicts_with = "wait")]
-    plan: bool,
-    #[command(flatten)]
-    consent: Consent,
-}
-
-impl Delete {
-    fn run(&self, client: &Client) -> Result<(), Error> {
-        let response = client.api.send(&Request::get(&[CLUSTERS, &self.target.cluster])?)?;
-        let found: Document<objects::Cluster> = decode(response.body)?;
-        // The API has no dry run for the deletion of one cluster.
-        if self.plan {
-            if let Some(adoption) = &found.adoption
-                && let Some(refusal) = &adoption.deletion_refusal
-            {
-                return Err(Error::Refused(printable(refusal)));
-            }
-            let table = render::list([&found.json], &COLUMNS);
-            let text = format!(
-                "{table}\nThis cluster would be deleted, with its containers and snapshots.\nNothing was \
-                 changed.\n"
-            );
-            return client.output.print(&json!({"dry_run": true, "cluster": found}), &text);
-        }
-        let cluster = Resolved { index: response.index, ..Resolved::new(&found.uuid, &found.name) };
-        let project = printable_or_empty(found.project_id.as_deref());
-        self.consent.ask(&format!(
-            "Delete cluster {} of project {project}, with its containers and snapshots?",
-            cluster.name
-        ))?;
-        self.wait.submit(client, &cluster, &Request::new(Method::DELETE, &[CLUSTERS, &cluster.uuid])?)
-    }
-}
-
 fn list(client: &Client, name: Option<&str>, status: Option<&str>, width: &Width) -> Result<(), Error> {
     let read = |path: &str| {
         let request = Request::raw(Method::GET, path.to_owned()).query("name", name).query("status", status);
@@ -315,12 +276,14 @@ impl Cluster {
             Self::Resize { target, resize, nodegroup } => {
                 resize.run(client, &target.cluster, nodegroup.as_deref())
             }
-            Self::Upgrade { target, template, nodegroup, rollout } => rollout.act(
-                client,
-                &target.cluster,
-                "upgrade",
-                json!({"cluster_template": template, "nodegroup": nodegroup}),
-            ),
+            Self::Upgrade { target, template, nodegroup, all_nodegroups, rollout } => {
+                let mut body = json!({"cluster_template": template, "nodegroup": nodegroup});
+                // Older members refuse the field.
+                if *all_nodegroups {
+                    body["all_nodegroups"] = true.into();
+                }
+                rollout.act(client, &target.cluster, "upgrade", body)
+            }
             Self::Delete(delete) => delete.run(client),
             Self::Wait { target, timeout } => {
                 let cluster = client.cluster_or_deleted(&target.cluster)?;

@@ -7,6 +7,7 @@ mod cluster;
 mod confirm;
 mod connection;
 mod container;
+mod deletion;
 mod events;
 mod fields;
 mod kubeconfig;

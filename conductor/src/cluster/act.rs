@@ -66,6 +66,12 @@ async fn provision(
             if let Progress::Working { poll_after } = provisioner.delete(mark, desired).await? {
                 return Ok(Effect::again_after(poll_after));
             }
+            if job.deletes_volumes
+                && let Progress::Working { poll_after } =
+                    provisioner.delete_persistent_volumes(desired).await?
+            {
+                return Ok(Effect::again_after(poll_after));
+            }
             if !snapshots::are_deleted(shared, desired.id).await? {
                 return Ok(Effect::again_after(Duration::from_secs(1)));
             }

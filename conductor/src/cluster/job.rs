@@ -6,7 +6,7 @@ use model::{
     cluster_secrets::{self, ClusterSecrets, Trustor},
     node::{self, Node},
     nodegroup,
-    operation::{self, Kind, Machine, Operation},
+    operation::{self, Kind, Machine, Operation, Rollout},
     snapshot::{self, Snapshot},
     tables::Fault,
     template::{self, Template, TemplateSpec},
@@ -22,8 +22,8 @@ pub(crate) struct Job {
     /// The nodes of later batches.
     pub(super) waiting: Vec<Machine>,
     pub(super) is_first_batch: bool,
-    /// The most workers in a batch.
-    pub(super) batch_max: usize,
+    /// A rollout without nodes, which has the sizes of the batches.
+    pub(super) sizes: Rollout,
     /// The records of all nodes, if the operation may change nodes.
     pub(super) recorded: Vec<Node>,
     /// The recorded endpoint, if the operation may change nodes.
@@ -36,6 +36,8 @@ pub(crate) struct Job {
     pub(super) snapshot: Option<Snapshot>,
     /// The zone that a restore names.
     pub(super) restore_zone: Option<String>,
+    /// Whether a deletion includes the persistent volumes.
+    pub(super) deletes_volumes: bool,
     /// The generation of a rotation's credentials.
     pub(super) credentials: u64,
     /// The requester's token and the trustee's password, for creating a trust.
@@ -49,6 +51,12 @@ pub(crate) struct Job {
 impl Job {
     pub(super) fn has_deferred_trust(&self) -> bool {
         self.cluster_secrets.as_ref().is_some_and(|secrets| secrets.deferred_trust.is_some())
+    }
+
+    /// Returns the nodes of a batch that get their successors before they go.
+    pub(super) fn surging<'a>(&self, batch: &'a [Machine]) -> &'a [Machine] {
+        let count = batch.first().map_or(0, |first| self.sizes.surge_size(&first.group));
+        batch.get(..count).unwrap_or(batch)
     }
 
     /// Reads the inputs of `operation` from `view`.
@@ -81,7 +89,7 @@ impl Job {
         let roll = operation.roll.unwrap_or_default();
         Ok(Self {
             is_first_batch: roll.batches == 1,
-            batch_max: if roll.batch_max == 0 { usize::MAX } else { roll.batch_max as usize },
+            sizes: Rollout { paces: roll.paces, ..Rollout::new(roll.batch_max, Vec::new()) },
             batch: roll.batch,
             waiting: roll.waiting,
             recorded,
@@ -93,6 +101,7 @@ impl Job {
             changes_master_count,
             snapshot,
             restore_zone: operation.restore_zone,
+            deletes_volumes: operation.deletes_volumes,
             credentials: operation.credentials,
             trustor: operation.trustor,
             may_defer_trust: trusts && model::meta::cluster_version(view)? >= model::version::DEFERRED_TRUSTS,

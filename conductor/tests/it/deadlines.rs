@@ -164,8 +164,14 @@ async fn a_deletion_that_hangs_is_forced_to_its_end() {
     rig.created_container(bay).await;
     rig.outside.hang();
     let operation = OperationId::new(rig.uuid());
-    rig.done(Command::ClusterDelete(ClusterDelete { id: bay, expected_revision: 0, operation, force: true }))
-        .await;
+    rig.done(Command::ClusterDelete(ClusterDelete {
+        id: bay,
+        expected_revision: 0,
+        operation,
+        force: true,
+        deletes_volumes: false,
+    }))
+    .await;
     sleep(Duration::from_millis(model::operation::FORCE_TIMEOUT_MS) + GRACE).await;
     let ended = rig.read(|view| model::operation::query::by_id(view, operation).unwrap().unwrap()).await;
     assert_eq!(ended.state(), State::Succeeded);

@@ -429,6 +429,7 @@ impl Fixture {
             expected_revision: 0,
             operation,
             force: false,
+            deletes_volumes: false,
         }))
         .await;
         operation

@@ -51,7 +51,13 @@ async fn read(group: &Group, id: ClusterId) -> Cluster {
 async fn begin_delete(group: &Group, id: ClusterId) -> OperationId {
     let operation = OperationId::new(group.rng.uuid());
     group
-        .write(Command::ClusterDelete(ClusterDelete { id, expected_revision: 0, operation, force: false }))
+        .write(Command::ClusterDelete(ClusterDelete {
+            id,
+            expected_revision: 0,
+            operation,
+            force: false,
+            deletes_volumes: false,
+        }))
         .await;
     operation
 }
@@ -113,8 +119,14 @@ async fn an_owner_with_another_engine_deletes_nothing() {
     assert!(rig.container(container).await.is_some());
 
     let operation = OperationId::new(rig.uuid());
-    rig.done(Command::ClusterDelete(ClusterDelete { id: bay, expected_revision: 0, operation, force: true }))
-        .await;
+    rig.done(Command::ClusterDelete(ClusterDelete {
+        id: bay,
+        expected_revision: 0,
+        operation,
+        force: true,
+        deletes_volumes: false,
+    }))
+    .await;
     let forced = rig.ended(operation).await;
     assert_eq!(forced.state(), State::Succeeded);
     assert!(forced.left.iter().any(|left| left.id.ends_with("@first")), "{:?}", forced.left);

@@ -103,7 +103,14 @@ async fn begin(rig: &Fixture, token: &str) -> (ClusterId, OperationId) {
 
 async fn delete(rig: &Fixture, id: ClusterId, force: bool) -> OperationId {
     let operation = OperationId::new(rig.uuid());
-    rig.done(Command::ClusterDelete(ClusterDelete { id, expected_revision: 0, operation, force })).await;
+    rig.done(Command::ClusterDelete(ClusterDelete {
+        id,
+        expected_revision: 0,
+        operation,
+        force,
+        deletes_volumes: false,
+    }))
+    .await;
     operation
 }
 

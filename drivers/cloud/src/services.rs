@@ -4,12 +4,15 @@
 //! `cluster` is the name by which the cloud controller knows the cluster. It is the UUID, unless
 //! magnum-capi-helm has created the cluster.
 
-use openstack_client::{Error, Session, cinder, octavia};
+use model::peer::{Dependent, Dependents};
+use openstack_client::{Error, Removal, Session, cinder, octavia};
 
 /// The metadata key in which Cinder CSI records its cluster.
 const CSI_CLUSTER: &str = "cinder.csi.openstack.org/cluster";
 /// The most volumes that a deletion names.
 const MAX_NAMED: usize = 50;
+/// The most deletions of volumes that one call requests.
+const MAX_DELETIONS: usize = 50;
 
 /// Returns the result of a read, or `None` if the cloud lacks the service or the driver's user may not use
 /// it.
@@ -30,9 +33,46 @@ pub async fn delete_load_balancers(session: &Session, cluster: &str) -> Result<b
     Ok(balancers.is_empty())
 }
 
-/// Names the persistent volumes, which outlive their cluster.
+async fn volumes(session: &Session, cluster: &str) -> Result<Vec<cinder::Volume>, Error> {
+    Ok(optional(cinder::marked(session, CSI_CLUSTER, cluster).await)?.unwrap_or_default())
+}
+
+/// Lists the persistent volumes, and the load balancers of services and ingresses.
+pub async fn dependents(session: &Session, cluster: &str) -> Result<Dependents, Error> {
+    let balancers = optional(octavia::of_cluster(session, cluster).await)?.unwrap_or_default();
+    let volume = |found: cinder::Volume| Dependent { id: found.id, name: found.name.unwrap_or_default() };
+    let balancer = |found: octavia::Balancer| Dependent { id: found.id, name: found.name };
+    Ok(Dependents {
+        volumes: volumes(session, cluster).await?.into_iter().map(volume).collect(),
+        load_balancers: balancers.into_iter().map(balancer).collect(),
+    })
+}
+
+/// Starts deleting the persistent volumes of a cluster whose servers are gone. Returns whether that has ended.
+///
+/// A volume that is attached then serves one of the user's other servers, and one that Cinder refuses to delete
+/// has snapshots. Both stay.
+pub async fn delete_volumes(session: &Session, cluster: &str) -> Result<bool, Error> {
+    let mut going = 0;
+    for volume in volumes(session, cluster).await? {
+        let is_going = match volume.status.as_str() {
+            "creating" | "detaching" | "deleting" => true,
+            "available" | "error" if volume.attachments.is_empty() => {
+                cinder::remove(session, &volume.id).await? == Removal::Going
+            }
+            _ => false,
+        };
+        going += usize::from(is_going);
+        if going == MAX_DELETIONS {
+            break;
+        }
+    }
+    Ok(going == 0)
+}
+
+/// Names the persistent volumes that have outlived their cluster.
 pub async fn describe_volumes(session: &Session, cluster: &str) -> Result<Option<String>, Error> {
-    let volumes = optional(cinder::marked(session, CSI_CLUSTER, cluster).await)?.unwrap_or_default();
+    let volumes = volumes(session, cluster).await?;
     let ids = Vec::from_iter(volumes.iter().take(MAX_NAMED).map(|volume| volume.id.as_str())).join(", ");
     let rest = volumes.len().saturating_sub(MAX_NAMED);
     let rest = if rest == 0 {

@@ -177,6 +177,12 @@ declare! {
         default: Some("40%"), is_always_checked: true, if_ignored: Accept;
     /// Accepted with any value: Jeroboam does the healing, and installs no agent.
     AUTO_HEALING_CONTROLLER = "auto_healing_controller", Name, Cloud, Live;
+    /// The workers that an upgrade or a change may add to a group before it removes their predecessors. With 0, it needs no spare quota.
+    MAX_SURGE = "max_surge", Amount, OpenStack, Live, is_per_group: true, since: 23;
+    /// The workers that an upgrade or a change may remove from a group before it adds their successors.
+    MAX_UNAVAILABLE = "max_unavailable", Amount, OpenStack, Live, is_per_group: true, since: 23;
+    /// Whether an additional node group follows each upgrade of its cluster, in the same operation. If false, not even a request for all groups includes it.
+    UPGRADE_WITH_CLUSTER = "upgrade_with_cluster", Boolean, OpenStack, Live, is_per_group: true, since: 23;
     /// The seconds for draining a batch of nodes; 0 leaves only the operation's deadline.
     NODE_DRAIN_TIMEOUT = "node_drain_timeout", Count, WithNodes, Live, default: Some("600"), is_always_checked: true, if_ignored: Accept;
     /// The seconds for nodes or the API to become ready; 0 leaves only the operation's deadline.
@@ -191,6 +197,10 @@ declare! {
     ETCD_SNAPSHOT_RETENTION = "etcd_snapshot_retention", Integer(1, MAX_RETENTION), OpenStack, Live, default: Some("7");
     /// Opts into the operator's fleet upgrades, at these times.
     MAINTENANCE_WINDOW = "maintenance_window", Hours, OpenStack, Live;
+    /// Refuses the cluster's deletion. It can be changed with every driver and in every status, and takes effect at once.
+    DELETION_PROTECTION = "deletion_protection", Boolean, All, Live, is_always_checked: true, if_ignored: Accept, reserved: 23;
+    /// Deletes the volumes of Cinder CSI with the cluster, whatever their reclaim policy is.
+    DELETE_PERSISTENT_VOLUMES = "delete_persistent_volumes", Boolean, OpenStack, Live, default: Some("false"), since: 23;
     /// Selects the server, if several are configured.
     ATTACH_TO = "attach_to", Name, External, Live, if_ignored: Accept;
 

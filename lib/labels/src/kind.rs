@@ -14,6 +14,7 @@ use model::{
     cluster::{brake::MaxUnhealthy, skew::KubeVersion, window::Window},
     defaults,
     network::{self, Cidr, Ipv6Cidr},
+    nodegroup::pace::Amount,
 };
 
 /// Each one becomes a rule of a security group.
@@ -47,6 +48,8 @@ pub enum Kind {
     Integer(u32, u32),
     #[display("a positive integer or a share from 1% to 100%")]
     Share,
+    #[display("a non-negative integer or a share from 0% to 100%")]
+    Amount,
     #[display("one of {}", _0.join(", "))]
     Choice(&'static [&'static str]),
     #[display("an IPv4 CIDR with a prefix length from {_0} to {_1}, such as 10.100.0.0/16")]
@@ -96,6 +99,7 @@ impl Kind {
             Self::Count => text.parse::<u32>().is_ok(),
             Self::Integer(min, max) => text.parse().is_ok_and(|number| (min..=max).contains(&number)),
             Self::Share => MaxUnhealthy::parse(text).is_some(),
+            Self::Amount => Amount::parse(text).is_some(),
             Self::Choice(values) => values.contains(&text),
             Self::Network(min, max) => {
                 network::parse(text).is_some_and(|cidr| (min..=max).contains(&cidr.prefix_len()))

@@ -11,6 +11,7 @@ use crate::{
     cluster::{
         Cluster, ClusterSpec, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
+        protection,
         resolved::ResolvedIds,
         update::visible,
         upgrade::{ensure_idle, remaining},
@@ -19,7 +20,7 @@ use crate::{
     context::{CommandResult, Context, refuse, require_revision},
     id::OperationId,
     message,
-    nodegroup::{self, NodeGroup, ROLE_MASTER},
+    nodegroup::{self, NodeGroup, ROLE_MASTER, pace::Pace},
     operation::{self, Kind, Operation, Request, Rollout},
     outcome::Class,
     tables::Fault,
@@ -135,7 +136,9 @@ pub(crate) fn change(context: &mut Context<'_>, command: ClusterChange) -> Comma
     if target.master_count.is_multiple_of(2) {
         return refuse(Class::Invalid, "masters-even", "the number of masters must be odd");
     }
+    let protection = target.spec.labels.get(protection::LABEL).cloned();
     let done = start(context, &cluster, target, &Rollout::new(max_batch_size, nodes), (operation, None))?;
+    protection::store(context, &visible(context, id)?, protection.as_ref())?;
     context.warn(&cluster, warning.as_deref());
     Ok(done)
 }
@@ -174,7 +177,12 @@ fn start(
             "the cluster has no such node group, or it is being deleted",
         );
     }
-    let roll = Rollout::new(roll.batch_max, remaining(context, previous, roll, includes)?);
+    let waiting = remaining(context, previous, roll, includes)?;
+    // A change that sets the pace has that pace itself.
+    let (mut changed, mut changed_groups) = (previous.clone(), groups.clone());
+    target.apply(&mut changed, &mut changed_groups);
+    let paces = Pace::of_groups(&changed.wanted, changed_groups.iter().filter(|group| includes(group)));
+    let roll = Rollout { paces, ..Rollout::new(roll.batch_max, waiting) };
     let cluster = begin(context, previous, Status::UpdateInProgress, id);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, includes)?;
     let request = Request::new(id, &cluster, Kind::ClusterChange, timeout_ms(&cluster.wanted));
@@ -191,9 +199,10 @@ pub(super) fn commit(
     let Some(target) = &operation.target else { return Ok(()) };
     let before = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let mut after = before.clone();
+    let protection = cluster.wanted.labels.get(protection::LABEL).cloned();
     target.apply(cluster, &mut after);
     for (previous, group) in before.iter().zip(after).filter(|(previous, group)| *previous != group) {
         nodegroup::apply::store(context, previous, group);
     }
-    Ok(())
+    protection::set(context, cluster, protection.as_ref())
 }

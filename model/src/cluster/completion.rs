@@ -131,7 +131,9 @@ fn set_final_status(
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let target = groups.iter().find(|group| resize::is_target(operation.group, group));
     let is_target = |group: &NodeGroup| match operation.kind() {
-        Kind::ClusterUpgrade => target.is_some_and(|target| upgrade::is_target(target, group)),
+        Kind::ClusterUpgrade => target.is_some_and(|named| {
+            upgrade::Selection { named, further: &operation.further_groups }.includes(group)
+        }),
         Kind::ClusterChange | Kind::ClusterRestore => group.status().in_progress(),
         _ if !operation.group_changes.is_empty() => {
             operation.group_changes.iter().any(|change| change.group == group.id)

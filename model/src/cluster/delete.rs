@@ -1,4 +1,5 @@
-//! Cluster deletion. It is accepted in any status and supersedes all open operations.
+//! Cluster deletion. Unless the cluster is [protected](super::protection), it is accepted in any status, and
+//! supersedes all open operations.
 //!
 //! A *forced* deletion always ends within [`FORCE_TIMEOUT_MS`], and reports the resources that it could not
 //! delete.
@@ -9,16 +10,17 @@ use crate::{
     cluster::{
         Cluster, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
+        protection,
         update::visible,
     },
     cluster_secrets,
     command::{ClusterDelete, ClustersDelete},
     container::{self, Container, Wanted},
-    context::{Abort, CommandResult, Context, check_revision},
+    context::{Abort, CommandResult, Context, check_revision, refuse},
     event::EventDraft,
     id::OperationId,
     operation::{self, FORCE_TIMEOUT_MS, Kind, Operation, Request, end::supersede},
-    outcome::Done,
+    outcome::{Class, Done},
     record, snapshot,
     tables::Fault,
     workload,
@@ -26,6 +28,7 @@ use crate::{
 
 /// Deletes a cluster. If a deletion is already open, returns that operation.
 pub(crate) fn delete(context: &mut Context<'_>, command: &ClusterDelete) -> CommandResult {
+    protection::ensure_unprotected(context, &visible(context, command.id)?)?;
     delete_as(context, command, None)
 }
 
@@ -44,7 +47,7 @@ pub(crate) fn delete_many(context: &mut Context<'_>, command: &ClustersDelete) -
     Ok(Done { revision: context.index, number, ..Done::default() })
 }
 
-/// Deletes a cluster, optionally as the retry of an earlier deletion.
+/// Deletes a cluster whether or not it is protected, optionally as the retry of an earlier deletion.
 pub(crate) fn delete_as(
     context: &mut Context<'_>,
     command: &ClusterDelete,
@@ -52,6 +55,11 @@ pub(crate) fn delete_as(
 ) -> CommandResult {
     let previous = visible(context, command.id)?;
     if let Some(running) = operation::query::open_deletion(context.tables, command.id)? {
+        if command.deletes_volumes && !running.deletes_volumes {
+            let message = "the cluster is already being deleted, without its persistent volumes; the \
+                           operation names them when it ends";
+            return refuse(Class::Conflict, "deletion-final", message);
+        }
         if command.force && !running.force {
             force_running(context, &running);
         }
@@ -70,7 +78,8 @@ pub(crate) fn delete_as(
     let timeout_ms = if command.force { FORCE_TIMEOUT_MS } else { timeout_ms(&cluster.wanted) };
     let returns = cluster_secrets::query::trustees(context.tables, cluster.id)? > 0;
     let request = Request::new(command.operation, &cluster, Kind::ClusterDelete, timeout_ms);
-    operation::accept(context, Request { retry_of, force: command.force, returns, ..request })?;
+    let ClusterDelete { force, deletes_volumes, .. } = *command;
+    operation::accept(context, Request { retry_of, force, deletes_volumes, returns, ..request })?;
     Ok(accepted(&cluster, command.operation))
 }
 

@@ -29,6 +29,7 @@ pub mod master;
 pub(crate) mod observation;
 pub mod obstacle;
 pub mod own_labels;
+pub mod protection;
 pub mod query;
 pub mod quorum;
 pub mod reset;

@@ -1,5 +1,5 @@
-//! Rolling upgrades to another template, masters first. Additional node groups are upgraded afterwards, one
-//! by one.
+//! Rolling upgrades to another template, masters first. Additional node groups follow in the same operation,
+//! or in operations of their own.
 //!
 //! The cluster keeps its old template until the upgrade succeeds, and references both so that neither can be
 //! deleted. Labels inherited from the old template take the new template's values; the cluster's
@@ -14,15 +14,16 @@ use crate::{
         create::{accepted, begin, set_group_status, timeout_ms},
         master,
         own_labels::{self, OwnLabels},
+        protection,
         resize::{ensure_not_deleting, group},
         update::visible,
     },
     command::ClusterUpgrade,
     context::{Abort, CommandResult, Context, check_revision, refuse},
-    id::{OperationId, TemplateId},
+    id::{NodeGroupId, OperationId, TemplateId},
     message::Message,
-    node,
-    nodegroup::{self, NodeGroup, removal},
+    node::{self, Node},
+    nodegroup::{self, NodeGroup, pace::Pace, removal},
     operation::{self, Kind, Machine, Operation, Request, Rollout},
     outcome::Class,
     record,
@@ -31,11 +32,39 @@ use crate::{
     version::{self, Gate, OWN_LABELS},
 };
 
-/// The group that an upgrade names, and its new template and image.
+/// The groups that an upgrade includes.
+#[derive(Clone, Copy)]
+pub(super) struct Selection<'a> {
+    /// The one that the request names. The default groups are upgraded together.
+    pub(super) named: &'a NodeGroup,
+    /// The additional groups that follow the default groups.
+    pub(super) further: &'a [NodeGroupId],
+}
+
+impl Selection<'_> {
+    pub(super) fn includes(&self, group: &NodeGroup) -> bool {
+        let follows = group.is_default || (self.further.contains(&group.id) && !group.leaves());
+        group.id == self.named.id || (self.named.is_default && follows)
+    }
+}
+
+/// The groups of an upgrade, and their new template and image.
 struct Target<'a> {
-    group: &'a NodeGroup,
-    template: TemplateId,
+    selection: Selection<'a>,
+    template: &'a Template,
     resolved_image: Option<String>,
+}
+
+impl Target<'_> {
+    /// Returns a rollout without nodes. A template that sets the pace does so for the upgrade to it.
+    fn rollout(&self, context: &Context<'_>, cluster: &Cluster, batch_max: u32) -> Result<Rollout, Fault> {
+        let old = template::query::by_id(context.tables, cluster.template_id)?.unwrap_or_default();
+        let mut spec = cluster.wanted.clone();
+        relabel(&mut spec, &old.spec, &self.template.spec, false);
+        let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
+        let paces = Pace::of_groups(&spec, groups.iter().filter(|group| self.selection.includes(group)));
+        Ok(Rollout { paces, ..Rollout::new(batch_max, Vec::new()) })
+    }
 }
 
 /// Starts an upgrade.
@@ -51,12 +80,13 @@ pub(crate) fn upgrade(context: &mut Context<'_>, command: &ClusterUpgrade) -> Co
     if template.id != cluster.template_id {
         catalog::apply::ensure_not_expired(context, template.id)?;
     }
-    let waiting = machines(context, &cluster, &group)?;
+    let selection = Selection { named: &group, further: &command.further_groups };
+    let waiting = machines(context, &cluster, selection)?;
     // Nodes are compared with the target by their image's text, so a name and its ID would count as two
     // images.
     let resolved_image = if group.resolved_image.is_some() { command.resolved_image.clone() } else { None };
-    let target = Target { group: &group, template: template.id, resolved_image };
-    let roll = Rollout::new(command.max_batch_size, waiting);
+    let target = Target { selection, template: &template, resolved_image };
+    let roll = Rollout { waiting, ..target.rollout(context, &cluster, command.max_batch_size)? };
     let done = start(context, &cluster, target, roll, command.operation, None)?;
     context.warn(&cluster, command.warning.as_deref());
     Ok(done)
@@ -68,19 +98,21 @@ pub(crate) fn retry(context: &mut Context<'_>, old: &Operation, id: OperationId)
     let group = group(context, &cluster, old.group)?;
     let template = validate(context, &cluster, &group, old.template.unwrap_or(cluster.template_id))?;
     let roll = old.roll.clone().unwrap_or_default();
+    let selection = Selection { named: &group, further: &old.further_groups };
     let waiting = if context.is_open(Gate::SurplusNodes) {
-        remaining(context, &cluster, &roll, |other| is_target(&group, other))?
+        remaining(context, &cluster, &roll, |other| selection.includes(other))?
     } else {
         roll.resume()
     };
-    let target = Target { group: &group, template: template.id, resolved_image: old.resolved_image.clone() };
-    start(context, &cluster, target, Rollout::new(roll.batch_max, waiting), id, Some(old.id))
+    let target = Target { selection, template: &template, resolved_image: old.resolved_image.clone() };
+    let roll = Rollout { waiting, ..target.rollout(context, &cluster, roll.batch_max)? };
+    start(context, &cluster, target, roll, id, Some(old.id))
 }
 
 /// Returns the nodes that the retry of `roll` works on.
 ///
-/// The failed attempt may have left unready nodes that it does not list: a master's new server, or a worker
-/// beyond the group's size. They count as unavailable, so no batch would ever start unless they are part of
+/// The failed attempt may have left unready nodes that it does not list: a master's new server, a worker
+/// beyond the group's size, or one that was added after its predecessor had gone. They count as unavailable, so no batch would ever start unless they are part of
 /// the rollout.
 pub(super) fn remaining(
     context: &Context<'_>,
@@ -97,6 +129,10 @@ pub(super) fn remaining(
     for group in groups.iter().filter(|group| includes(group)) {
         let surplus = removal::failed_surplus(group, &nodes);
         machines.extend(surplus.into_iter().filter_map(Machine::of));
+        if roll.removes_first(&group.name) {
+            let is_down = |node: &&Node| node.not_ready && node.group.as_ref() == Some(&group.name);
+            machines.extend(nodes.iter().filter(is_down).filter_map(Machine::of));
+        }
     }
     let mut listed = BTreeSet::new();
     machines.retain(|machine| listed.insert(machine.external_id.clone()));
@@ -142,19 +178,20 @@ pub(crate) fn ensure_idle(cluster: &Cluster) -> Result<(), Abort> {
     refuse(Class::Invalid, "cluster-not-idle", message)
 }
 
-/// Returns whether an upgrade of `target` includes `group`. The default groups are upgraded together.
-pub(super) fn is_target(target: &NodeGroup, group: &NodeGroup) -> bool {
-    group.id == target.id || (target.is_default && group.is_default)
-}
-
-/// Returns the nodes of an upgrade, masters first.
-fn machines(context: &Context<'_>, cluster: &Cluster, target: &NodeGroup) -> Result<Vec<Machine>, Fault> {
-    let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
-    let ours = |name: &str| groups.iter().any(|group| group.name == name && is_target(target, group));
+/// Returns the nodes of an upgrade: the masters, the default workers, and then each further group.
+fn machines(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    selection: Selection<'_>,
+) -> Result<Vec<Machine>, Fault> {
+    let mut groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
+    groups.retain(|group| selection.includes(group));
+    groups.sort_by_key(|group| !group.is_default);
+    let position = |machine: &Machine| groups.iter().position(|group| group.name == machine.group);
     let nodes = node::query::of_cluster(context.tables, cluster.id)?;
     let mut machines: Vec<Machine> =
-        nodes.iter().filter_map(Machine::of).filter(|machine| ours(&machine.group)).collect();
-    machines.sort_by_key(|machine| !machine.master);
+        nodes.iter().filter_map(Machine::of).filter(|machine| position(machine).is_some()).collect();
+    machines.sort_by_key(|machine| if machine.master { None } else { position(machine) });
     Ok(machines)
 }
 
@@ -166,7 +203,8 @@ fn start(
     id: OperationId,
     retry_of: Option<OperationId>,
 ) -> CommandResult {
-    let Target { group, template, resolved_image } = target;
+    let Target { selection, template, resolved_image } = target;
+    let template = template.id;
     let begun = begin(context, previous, Status::UpdateInProgress, id);
     let mut cluster = Cluster { next_template_id: Some(template), ..begun.clone() };
     if cluster.wanted.own_labels.is_none() && version::of(&context.meta) >= OWN_LABELS {
@@ -174,10 +212,11 @@ fn start(
         cluster.wanted.own_labels = Some(Box::new(OwnLabels::infer(&cluster.wanted, &old.spec)));
     }
     record::replace(context.tables, Some(&begun), &cluster);
-    set_group_status(context, &cluster, Status::UpdateInProgress, None, |other| is_target(group, other))?;
+    set_group_status(context, &cluster, Status::UpdateInProgress, None, |group| selection.includes(group))?;
     let request = Request {
         retry_of,
-        group: Some(group.id),
+        group: Some(selection.named.id),
+        further_groups: selection.further.to_vec(),
         template: Some(template),
         resolved_image,
         roll: Some(roll),
@@ -200,8 +239,9 @@ pub(super) fn commit(
     let groups = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let target = groups.iter().find(|group| Some(group.id) == operation.group);
     let sets_version = context.is_open(Gate::UpgradedKubeTag);
+    let selection = target.map(|named| Selection { named, further: &operation.further_groups });
     for previous in &groups {
-        if !target.is_some_and(|target| is_target(target, previous)) {
+        if !selection.is_some_and(|selection| selection.includes(previous)) {
             continue;
         }
         let mut group = NodeGroup {
@@ -221,7 +261,12 @@ pub(super) fn commit(
     }
     let mut cluster = Cluster { template_id: new.id, ..cluster };
     let masters = target.is_some_and(|target| target.is_default);
+    let was_protected = protection::is_requested(&cluster.wanted);
+    let protection = cluster.wanted.labels.get(protection::LABEL).cloned();
     relabel(&mut cluster.wanted, &old, &new.spec, sets_version && masters);
+    if was_protected {
+        protection::set(context, &mut cluster, protection.as_ref())?;
+    }
     if let Some(adoption) = &mut cluster.adoption {
         adoption.follow_upgrade(&cluster.wanted, &nodegroup::query::of_cluster(context.tables, cluster.id)?);
     }

@@ -102,7 +102,7 @@ pub struct HealthReport {
 }
 
 /// Delete a cluster: any status; its open operations are superseded.
-#[derive(Clone, PartialEq, Message)]
+#[derive(Clone, Copy, PartialEq, Message)]
 pub struct ClusterDelete {
     /// The cluster.
     #[prost(message, required, tag = "1")]
@@ -117,6 +117,23 @@ pub struct ClusterDelete {
     /// open deletion.
     #[prost(bool, tag = "50")]
     pub force: bool,
+    /// Whether the persistent volumes that its Kubernetes has created go too.
+    #[prost(bool, tag = "280")]
+    pub deletes_volumes: bool,
+}
+
+/// Set or remove the label that protects a cluster against deletion.
+#[derive(Clone, PartialEq, Message)]
+pub struct ClusterProtect {
+    /// The cluster.
+    #[prost(message, required, tag = "1")]
+    pub id: ClusterId,
+    /// The required revision, or 0 for any.
+    #[prost(uint64, tag = "2")]
+    pub expected_revision: u64,
+    /// The label's text; absent to remove it.
+    #[prost(string, optional, tag = "3")]
+    pub value: Option<String>,
 }
 
 /// Delete several clusters independently, skipping those that are gone or have changed.
@@ -184,6 +201,9 @@ pub struct ClusterUpgrade {
     /// image only by name.
     #[prost(string, optional, tag = "210")]
     pub resolved_image: Option<String>,
+    /// Additional node groups that follow the default groups in the same operation.
+    #[prost(message, repeated, tag = "280")]
+    pub further_groups: Vec<NodeGroupId>,
 }
 
 /// Rotate a cluster's CAs and credentials.

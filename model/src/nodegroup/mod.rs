@@ -7,6 +7,7 @@ use prost::Message;
 
 pub mod apply;
 pub mod change;
+pub mod pace;
 pub mod query;
 pub mod queue;
 pub(crate) mod removal;

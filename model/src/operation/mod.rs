@@ -180,6 +180,12 @@ pub struct Operation {
     /// For a restore: the availability zone of the new masters, if the user has chosen one.
     #[prost(string, optional, tag = "232")]
     pub restore_zone: Option<String>,
+    /// For a cluster deletion: whether the persistent volumes go too.
+    #[prost(bool, tag = "280")]
+    pub deletes_volumes: bool,
+    /// For an upgrade of the default groups: the additional groups that follow them.
+    #[prost(message, repeated, tag = "281")]
+    pub further_groups: Vec<NodeGroupId>,
 }
 
 /// The state to which a restore brings a cluster.

@@ -58,6 +58,7 @@ pub(crate) fn retry(context: &mut Context<'_>, command: &OperationRetry) -> Comm
                 expected_revision: 0,
                 operation: command.retry,
                 force: old.force,
+                deletes_volumes: old.deletes_volumes,
             };
             cluster::delete::delete_as(context, &delete, Some(old.id))
         }

@@ -1,8 +1,8 @@
 //! Rolling operations: selects the next batch of nodes, deterministically, and records it before any backend
 //! call.
 //!
-//! An operation never makes more than `batch_max` nodes of a group unavailable, even if the owner changes.
-//! Three rules ensure this:
+//! An operation never takes more nodes of a group out of service than its batch size, even if the owner
+//! changes. That is `batch_max`, unless the group has a [`Pace`]. Three rules ensure this:
 //!
 //! * the entry that records the step's intent selects the batch, from the state at that entry;
 //! * there is one batch at a time, and a new owner continues it;
@@ -18,6 +18,7 @@ use crate::{
     context::{Abort, Context, refuse},
     message::Message,
     node::{self, Node},
+    nodegroup::pace::Pace,
     operation::{LONGEST_MS, Operation, deadline_ms},
     outcome::Class,
     tables::Fault,
@@ -73,6 +74,9 @@ pub struct Rollout {
     /// members. The owner then asks the [rule](crate::cluster::quorum) for etcd.
     #[prost(bool, tag = "13")]
     pub removes_dead: bool,
+    /// The limits of the groups that have their own.
+    #[prost(message, repeated, tag = "14")]
+    pub paces: Vec<Pace>,
 }
 
 /// A node in a rollout.
@@ -194,12 +198,33 @@ impl Rollout {
         if batch.is_empty() { Pick::Full } else { Pick::Begins(batch) }
     }
 
-    /// Returns how many nodes of this node's group may be unavailable.
+    /// Returns the limits of a group, if it has its own.
+    pub fn pace(&self, group: &str) -> Option<&Pace> {
+        self.paces.iter().find(|pace| pace.group == group)
+    }
+
+    /// Returns the most workers of a group in one batch.
+    pub fn batch_size(&self, group: &str) -> usize {
+        match (self.pace(group), usize::try_from(self.batch_max)) {
+            (Some(pace), _) => pace.batch_size(),
+            (None, Ok(0) | Err(_)) => usize::MAX,
+            (None, Ok(size)) => size,
+        }
+    }
+
+    /// Returns how many workers of a batch of this group get their successors before they go.
+    pub fn surge_size(&self, group: &str) -> usize {
+        self.pace(group).map_or_else(|| self.batch_size(group), Pace::surge_size)
+    }
+
+    /// Whether workers of this group may go before their successors are added.
+    pub fn removes_first(&self, group: &str) -> bool {
+        self.pace(group).is_some_and(|pace| pace.unavailable > 0)
+    }
+
+    /// Returns how many nodes of this node's group may be out of service.
     pub(super) fn limit(&self, machine: &Machine) -> usize {
-        let asked = match usize::try_from(self.batch_max) {
-            Ok(0) | Err(_) => usize::MAX,
-            Ok(limit) => limit,
-        };
+        let asked = self.batch_size(&machine.group);
         if machine.master { asked.min(MASTERS) } else { asked }
     }
 

@@ -44,6 +44,7 @@ fn delete(number: u128, operation: u128) -> Command {
         expected_revision: 0,
         operation: id(operation),
         force: false,
+        deletes_volumes: false,
     })
 }
 
@@ -310,6 +311,7 @@ fn bulk_delete_uses_one_entry_and_skips_forbidden_clusters() {
         expected_revision,
         operation: id(operation),
         force: false,
+        deletes_volumes: false,
     };
     let changed = stored(&world, 11).revision + 1;
     let deletes = vec![one(10, 0, 60), one(11, changed, 61), one(12, 0, 62), one(13, 0, 63)];

@@ -161,6 +161,7 @@ fn cluster_deletion_deletes_its_containers() {
         expected_revision: 0,
         operation: id(60),
         force: false,
+        deletes_volumes: false,
     }));
     let done = world.act(container, Kind::ContainerDelete, 31).unwrap();
     assert_eq!(done.operation, id::<model::id::kind::Operation>(60).bytes());

@@ -152,6 +152,7 @@ fn deletion_event_names_the_last_owner_and_outlives_the_cluster() {
         expected_revision: 0,
         operation: id(77),
         force: false,
+        deletes_volumes: false,
     }));
     world.end(id(77), epoch, State::Succeeded).unwrap();
     let last = story(&world, "cluster.deleted", 9, (0, 0)).events.pop().unwrap();

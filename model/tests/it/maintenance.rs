@@ -157,6 +157,7 @@ fn a_report_needs_the_current_epoch_and_attempt_and_a_deleted_cluster_leaves_no_
         operation: id(1),
         force: true,
         expected_revision: 0,
+        deletes_volumes: false,
     }));
     assert_eq!(
         world.refused(Command::SnapshotReport(SnapshotReport { epoch, ..late })).class(),

@@ -108,6 +108,7 @@ fn delete(operation: u128, force: bool) -> Command {
         expected_revision: 0,
         operation: id(operation),
         force,
+        deletes_volumes: false,
     })
 }
 

@@ -245,7 +245,13 @@ fn workloads_are_deleted_with_their_cluster_or_listed_as_leftovers() {
     };
     let observation = Observation { cluster, epoch, workloads: vec![seen], ..Observation::default() };
     assert_eq!(world.done(Command::Observe(Observe { observations: vec![observation] })).number, 1);
-    let forced = ClusterDelete { id: cluster, expected_revision: 0, operation: id(40), force: true };
+    let forced = ClusterDelete {
+        id: cluster,
+        expected_revision: 0,
+        operation: id(40),
+        force: true,
+        deletes_volumes: false,
+    };
     world.done(Command::ClusterDelete(forced));
     assert!(stored(&world, 20).unwrap().leaving);
     world.wait(operation::FORCE_TIMEOUT_MS + 1);

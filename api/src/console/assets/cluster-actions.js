@@ -1,8 +1,8 @@
 // The actions on clusters. A page changes only when the API reports the change.
 
-import { createWriter, listAll, request } from './api.js';
+import { listAll, request } from './api.js';
 import { choiceField, flavorFields, networkFields } from './choices.js';
-import { accepted, openDialog } from './dialog.js';
+import { openDialog } from './dialog.js';
 import { h, patch } from './dom.js';
 import { errorText } from './format.js';
 import { given, parsePairs, patchOf, textField } from './inputs.js';
@@ -57,15 +57,23 @@ export function openCreateDialog() {
  * @param {Cluster} cluster
  * @param {Features} features
  */
-export function openUpgradeDialog(cluster, { coe, driver }) {
+export function openUpgradeDialog(cluster, { coe, driver, can_upgrade_all_groups }) {
   /** @param {Template} template */
   const fits = (template) => template.coe === coe && (template.driver ?? driver) === driver;
   openPlanDialog({
     title: `Upgrade ${cluster.name}`,
     action: 'Upgrade',
     // After a failure, the cluster's own template undoes the upgrade.
-    fields: [templateField((template) => fits(template) && (template.uuid !== cluster.cluster_template_id || cluster.status.endsWith('FAILED'))), batchField()],
-    build: ({ template, batch }) => ['POST', `v1/clusters/${cluster.uuid}/actions/upgrade`, given({ cluster_template: template, max_batch_size: batch })],
+    fields: [
+      templateField((template) => fits(template) && (template.uuid !== cluster.cluster_template_id || cluster.status.endsWith('FAILED'))),
+      can_upgrade_all_groups && field('Additional node groups', h('select', { name: 'groups' },
+        h('option', { value: '' }, 'Those with the label upgrade_with_cluster'),
+        h('option', { value: 'true' }, 'All'),
+        h('option', { value: 'false' }, 'None'))),
+      batchField(),
+    ],
+    build: ({ template, groups, batch }) =>
+      ['POST', `v1/clusters/${cluster.uuid}/actions/upgrade`, given({ cluster_template: template, all_nodegroups: groups, max_batch_size: batch })],
     message: `Upgrading ${cluster.name}.`,
   });
 }
@@ -85,26 +93,6 @@ export function openChangeDialog(cluster) {
     build: ({ batch, labels, ...values }) =>
       ['PATCH', `v1/clusters/${cluster.uuid}?${new URLSearchParams(given({ max_batch_size: batch }))}`, patchOf(current, { ...values, labels: parsePairs(labels) })],
     message: `Changing ${cluster.name}.`,
-  });
-}
-
-/** @param {Cluster} cluster */
-export function openDeleteDialog(cluster) {
-  const write = createWriter();
-  const name = cluster.name || cluster.uuid;
-  openDialog({
-    title: `Delete ${name}`,
-    action: 'Delete',
-    danger: true,
-    fields: [
-      h('p', {}, 'This deletes the cluster’s nodes and everything that runs on them. It cannot be undone.'),
-      textField('Type the cluster’s name to confirm', 'confirmation', { required: true }),
-    ],
-    async submit({ confirmation }) {
-      if (confirmation?.trim() !== name) throw new Error(`The name is ${name}`);
-      await write('DELETE', `v1/clusters/${cluster.uuid}`);
-      accepted(`Deleting ${name}.`);
-    },
   });
 }
 

@@ -2,7 +2,8 @@
 
 import { loadChoices } from './choices.js';
 import { newestInCluster } from './classic.js';
-import { kubeconfigAction, openChangeDialog, openDeleteDialog, openUpgradeDialog } from './cluster-actions.js';
+import { kubeconfigAction, openChangeDialog, openUpgradeDialog } from './cluster-actions.js';
+import { openDeleteDialog, openProtectionDialog } from './cluster-deletion.js';
 import { CONTAINERS_MAX, containerCard } from './containers.js';
 import { openConfirmDialog } from './dialog.js';
 import { h } from './dom.js';
@@ -106,14 +107,18 @@ function heading({ cluster, features, groups, operations }, allowed, inProject) 
   const health = (cluster.health_status ?? 'UNKNOWN') === 'UNKNOWN' ? 'HEALTH_UNKNOWN' : cluster.health_status;
   const [kubeconfig, sized] = [kubeconfigAction(cluster, features, allowed), resizable(groups ?? [], features)];
   return h('div', { class: 'heading' },
-    h('div', { class: 'title' }, h('h1', {}, cluster.name || cluster.uuid), statusBadge(cluster.status), statusBadge(health)),
+    h('div', { class: 'title' }, h('h1', {}, cluster.name || cluster.uuid), statusBadge(cluster.status), statusBadge(health),
+      features.is_protected && badge('neutral', 'Protected')),
     h('div', { class: 'buttons' },
       latest && operationButtons(latest, allowed),
       kubeconfig && button('Download kubeconfig', kubeconfig),
       inProject['cluster:resize'] && sized.length > 0 && button('Resize', () => openResizeDialog(cluster, sized)),
       allowed['cluster:update'] && features.can_change && button('Change', () => openChangeDialog(cluster)),
       allowed['cluster:upgrade'] && features.can_upgrade && button('Upgrade', () => openUpgradeDialog(cluster, features)),
-      allowed['cluster:delete'] && cluster.status !== 'DELETE_IN_PROGRESS' && button('Delete', () => openDeleteDialog(cluster), { style: 'caution' })));
+      allowed['cluster:update'] && features.can_protect &&
+        button(features.is_protected ? 'Unprotect' : 'Protect', () => openProtectionDialog(cluster, !features.is_protected)),
+      allowed['cluster:delete'] && !features.is_protected && cluster.status !== 'DELETE_IN_PROGRESS' &&
+        button('Delete', () => openDeleteDialog(cluster, features), { style: 'caution' })));
 }
 
 /** @param {ClusterData} data */

@@ -30,6 +30,7 @@ use super::{
     driver,
     operations::{self, Request},
     planned,
+    rolls::{self, AdditionalGroups},
     versions::{self, ImageVersions},
 };
 use crate::{
@@ -307,6 +308,7 @@ struct Upgrade {
     wanted: String,
     max_batch_size: u32,
     named: Option<String>,
+    asks_for_all: Option<bool>,
 }
 
 fn read_upgrade(fields: &mut Fields) -> Upgrade {
@@ -314,6 +316,7 @@ fn read_upgrade(fields: &mut Fields) -> Upgrade {
         wanted: fields.required("cluster_template"),
         max_batch_size: fields.integer("max_batch_size", 1, common::NODES_MAX).or(1),
         named: fields.text("nodegroup").some(),
+        asks_for_all: fields.boolean("all_nodegroups").some(),
     }
 }
 
@@ -331,8 +334,11 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
         return Err(Error::invalid(format!("upgrades need version {} of the API", version::UPGRADE)));
     }
     let mut fields = call.fields()?;
-    let Upgrade { wanted, max_batch_size, named } = read_upgrade(&mut fields);
+    let Upgrade { wanted, max_batch_size, named, asks_for_all } = read_upgrade(&mut fields);
     fields.finish()?;
+    if asks_for_all == Some(true) && named.is_some() {
+        return Err(Error::invalid("an upgrade can have nodegroup or all_nodegroups, but not both"));
+    }
     let images = images(call, scope, &wanted, named.as_deref()).await?;
     let changed = operations::act(call, scope, |view, details, expected_revision| {
         let cluster = &details.cluster;
@@ -361,7 +367,22 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
                     .to_owned(),
             );
         }
+        if asks_for_all == Some(true) {
+            driver::require_maintenance(call, &cluster.driver, "upgrade all node groups in one operation")?;
+        }
+        let spec = rolls::upgraded(cluster, from, to);
+        let mut further = Vec::new();
+        if only.is_none() {
+            let additional = AdditionalGroups::select(&spec, &details.groups, asks_for_all);
+            warnings
+                .extend(additional.warnings(&details.groups, images.target.as_ref().unwrap_or(&to.image_id)));
+            further = additional.following;
+        }
+        let is_named = |group: &&NodeGroup| only.map_or(group.is_default, |only| only.id == group.id);
+        let included = details.groups.iter().filter(is_named).chain(further.iter().copied());
+        warnings.extend(rolls::overridden_batch_size(&spec, included, max_batch_size));
         Ok(Command::ClusterUpgrade(ClusterUpgrade {
+            further_groups: further.iter().map(|group| group.id).collect(),
             id: cluster.id,
             expected_revision,
             template: template.id,
@@ -435,9 +456,8 @@ async fn images(
         None => None,
     };
     let from = template::query::by_id(&*reading.view, cluster.template_id)?.unwrap_or_default().spec;
-    let mut upgraded = cluster.wanted.clone();
     drop(reading);
-    cluster::upgrade::relabel(&mut upgraded, &from, &template.spec, true);
+    let upgraded = rolls::upgraded(&cluster, &from, &template.spec);
     let subject = Subject { cluster: &cluster.wanted, template: &from };
     let candidate = admission::candidate(call, &cluster, subject);
     lookup::in_labels(call, candidate, Setting::Label, &cluster.wanted.labels, &upgraded.labels).await?;

@@ -125,6 +125,14 @@ pub(super) fn create(
     Ok(joined(warnings.into_iter().flatten()))
 }
 
+/// Warns that a new cluster's deletion protection has no effect yet.
+pub(super) fn idle_protection(view: &dyn View, cluster: &ClusterSpec) -> Result<Warning, Error> {
+    let is_idle = model::cluster::protection::is_requested(cluster)
+        && !Gate::DeletionProtection.is_open(model::meta::cluster_version(view)?);
+    let warning = "deletion_protection has no effect until the operator has run `jeroboam upgrade finalize`";
+    Ok(is_idle.then(|| warning.to_owned()))
+}
+
 /// Released programs create such clusters, so they are not refused.
 fn too_many_masters(masters: u32) -> Warning {
     if masters <= MAX_MASTERS {

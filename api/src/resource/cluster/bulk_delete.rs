@@ -1,13 +1,13 @@
 //! Bulk deletion: `DELETE /v1/clusters?status=…&name=…&cluster_template_id=…&limit=…`.
 //!
 //! To contain an overly broad filter, one is required, it covers only the caller's project, and nothing is
-//! deleted (409) if more than `limit` clusters match. All deletions share one log entry, so a retry with the
-//! same idempotency key deletes nothing more. Clusters that the caller may not delete never match, so a
-//! filter does not reveal them.
+//! deleted (409) if more than `limit` clusters match, or a protected one. All deletions share one log entry,
+//! so a retry with the same idempotency key deletes nothing more. Clusters that the caller may not delete never
+//! match, so a filter does not reveal them.
 
 use model::{
     Class, Command, Page, View,
-    cluster::{Cluster, query},
+    cluster::{Cluster, protection, query},
     command::{ClusterDelete, ClustersDelete},
     id::OperationId,
     operation, template,
@@ -17,7 +17,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::filter::name_matches;
+use super::{deletion, filter::name_matches};
 use crate::{
     error::Error,
     rest::{
@@ -143,6 +143,7 @@ pub(crate) async fn delete(
     let matches =
         |cluster: &Cluster| filter.matches(cluster) && call.allow_cluster("cluster:delete", cluster).is_ok();
     let clusters = find_matching(call, &reading, matches, limit + 1).await?;
+    let cluster_version = model::meta::cluster_version(&*reading.view)?;
     drop(reading);
     if clusters.len() > limit {
         let message = format!(
@@ -150,6 +151,10 @@ pub(crate) async fn delete(
              to {LIMIT_MAX})"
         );
         return Err(Error::class(Class::Conflict, message));
+    }
+    if let Some(refusal) = clusters.iter().find_map(|cluster| protection::refusal(cluster, cluster_version)) {
+        let message = format!("no cluster was deleted, because {refusal}");
+        return Err(Error::class(Class::Conflict, message).coded("cluster-protected"));
     }
     if call.options.dry_run {
         return dry_run::reply(&Deleted { dry_run: true, clusters: to_response(&clusters, |_| None) })
@@ -166,6 +171,7 @@ pub(crate) async fn delete(
         expected_revision: cluster.revision,
         operation: OperationId::new(call.uuid()),
         force: false,
+        deletes_volumes: deletion::deletes_volumes_by_label(call, cluster),
     };
     let deletes: Vec<ClusterDelete> = clusters.iter().map(delete).collect();
     let applied = call.write(Command::ClustersDelete(ClustersDelete { deletes: deletes.clone() })).await?;

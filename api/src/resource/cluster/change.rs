@@ -19,7 +19,7 @@ use model::{
     template::{self, TemplateSpec},
 };
 
-use super::{NODES_MAX, admission, details::ClusterDetails, driver, versions};
+use super::{NODES_MAX, admission, details::ClusterDetails, driver, rolls, versions};
 use crate::{error::Error, lookup, rest::call::Call};
 
 /// etcd gets slower with each member, and more than seven add no safety.
@@ -113,10 +113,20 @@ pub(crate) async fn command(
     let after = Records { cluster: &changed, groups: &changed_groups, ..before };
     let down = down_masters(view, cluster)?;
     let driver = driver::capabilities(call, &cluster.driver);
+    let cluster_version = model::meta::cluster_version(view)?;
     let nodes = match driver {
-        Some(driver) => driver.outdated(before, after, &rows, &down).map_err(Error::invalid)?,
+        Some(driver) => {
+            driver.outdated(before, after, &rows, &down, cluster_version).map_err(Error::invalid)?
+        }
         None => Vec::new(),
     };
+    let max_batch_size = batch.unwrap_or(1);
+    let rolled = changed_groups.iter().filter(|group| nodes.iter().any(|node| node.group == group.name));
+    let warnings = [
+        warning,
+        rolls::overridden_batch_size(&changed.wanted, rolled, max_batch_size),
+        old_group.zip(target.group.as_ref()).and_then(|(old, new)| rolls::eviction(old, new, &nodes)),
+    ];
     look_up_labels(call, before, after).await?;
     if let Some(driver) = driver
         && (resizes_masters || nodes.iter().any(|node| node.master))
@@ -127,7 +137,6 @@ pub(crate) async fn command(
             leaving: &nodes,
             count: target.master_count,
         };
-        let cluster_version = model::meta::cluster_version(view)?;
         require_api(cluster, masters)?;
         change.check(master::removes_dead(&cluster.driver, cluster_version))?;
     }
@@ -137,8 +146,8 @@ pub(crate) async fn command(
         operation: OperationId::new(call.uuid()),
         target: Box::new(target),
         nodes,
-        max_batch_size: batch.unwrap_or(1),
-        warning,
+        max_batch_size,
+        warning: admission::joined(warnings.into_iter().flatten()),
     }))
 }
 

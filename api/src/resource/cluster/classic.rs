@@ -10,16 +10,13 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use uuid::Uuid;
 
-use super::planned;
-
-/// `DELETE /v1/bays/{bay}`
-pub(crate) use super::current::delete;
 use super::{
     actions::{AcceptedOrPlanned, accepted},
-    common, current,
+    common, current, deletion,
     details::ClusterDetails,
     driver,
     operations::{self, CreateRequest, WriteResult},
+    planned,
 };
 use crate::{
     error::Error,
@@ -29,7 +26,7 @@ use crate::{
         link::{self, Links},
         listing::{Listed, Listing},
         patch::Rules,
-        reply::{Either, Reply},
+        reply::{Either, NoContent, Reply},
         time::Timestamp,
         version,
     },
@@ -282,4 +279,9 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Written<200>, Error> {
         .await
         .map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
     respond(call, &changed).await
+}
+
+/// `DELETE /v1/bays/{bay}`
+pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
+    deletion::carry_out(call).await
 }

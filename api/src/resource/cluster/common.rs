@@ -2,12 +2,13 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
+use labels::Labels;
 use model::{
-    cluster::own_labels,
     cluster::{
         Cluster, Health, Observed,
         change::{Target, is_unfinished},
     },
+    cluster::{own_labels, protection},
     command::HealthReport,
     nodegroup::NodeGroup,
 };
@@ -40,6 +41,21 @@ pub(super) struct Change {
     pub(super) rollback: bool,
     /// The new flavors, labels or number of masters, if the patch starts a change.
     pub(super) target: Option<Target>,
+    /// Set if the label for deletion protection is the only setting that differs.
+    pub(super) protection: Option<Protection>,
+}
+
+/// The new value of the label for deletion protection; `None` removes it.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Protection(pub(super) Option<String>);
+
+/// Returns the label for deletion protection, if `edited` differs in no other.
+fn protection(details: &ClusterDetails, edited: &Labels) -> Option<Protection> {
+    let mut before = details.cluster.wanted.shown_labels().into_owned();
+    let mut after = edited.clone();
+    let old = before.remove(protection::LABEL);
+    let new = after.remove(protection::LABEL);
+    (old != new && before == after).then_some(Protection(new))
 }
 
 /// The largest node count that the API accepts.
@@ -186,20 +202,40 @@ pub(super) fn read_patch(
     let node_count = node_count.or(model::defaults::NODE_COUNT);
     let health = health(&mut fields);
     let reason = fields.dictionary_within("health_status_reason", REASON_BYTES).some();
-    let target = if can_change { read_target(&mut fields, details, &named) } else { None };
+    let labels = in_place.then(|| fields.dictionary("labels").or(Labels::new()));
+    let mut protection = labels.as_ref().and_then(|labels| protection(details, labels));
+    let mut target = match &labels {
+        Some(labels) if can_change => read_target(&mut fields, details, labels, &named),
+        _ => None,
+    };
+    // A change of other fields brings the label with it.
+    if target.as_ref().is_some_and(|target| has_other_fields(target, details)) {
+        protection = None;
+    } else if protection.is_some() {
+        target = None;
+    }
     for (name, before) in fixed {
         let is_of_change = in_place && IN_PLACE.contains(&name.as_str());
         if can_change && is_of_change {
             continue;
         }
-        if same(&before, &fields.take(&name)) {
+        let is_permitted = match &labels {
+            Some(labels) if name == "labels" => {
+                protection.is_some() || *labels == *details.cluster.wanted.shown_labels()
+            }
+            _ => same(&before, &fields.take(&name)),
+        };
+        if is_permitted {
             continue;
         }
         let message = if can_change {
             format!("{name} cannot be changed; only {}, node_count and the health can", IN_PLACE.join(", "))
         } else if is_of_change {
             let driver = &details.cluster.driver;
-            format!("{name} cannot be changed with driver {driver}; only node_count and the health can")
+            format!(
+                "{name} cannot be changed with driver {driver}; only node_count, the health and the label \
+                 deletion_protection can"
+            )
         } else {
             format!("{name} cannot be changed; only node_count, health_status and health_status_reason can")
         };
@@ -217,6 +253,7 @@ pub(super) fn read_patch(
         health: (report.health.is_some() || report.has_reason).then_some(report),
         rollback,
         target,
+        protection,
     })
 }
 
@@ -228,17 +265,25 @@ const IN_PLACE: [&str; 4] = ["flavor_id", "master_flavor_id", "labels", "master_
 fn read_target(
     fields: &mut Fields,
     details: &ClusterDetails,
+    labels: &Labels,
     named: &impl Fn(&str) -> bool,
 ) -> Option<Target> {
     let current = Target::of(&details.cluster, &details.groups);
     let mut target = current.clone();
     target.spec.flavor_id = fields.optional_text("flavor_id");
     target.spec.master_flavor_id = fields.optional_text("master_flavor_id");
-    let edited = fields.dictionary("labels").or(BTreeMap::new());
-    own_labels::edit(&mut target.spec.labels, &mut target.spec.own_labels, &edited);
+    own_labels::edit(&mut target.spec.labels, &mut target.spec.own_labels, labels);
     target.master_count = master_count(fields);
     let undoes = is_unfinished(&details.cluster) && IN_PLACE.into_iter().any(named);
     (target != current || undoes).then_some(target)
+}
+
+/// Whether a target differs from its cluster in more than the labels.
+fn has_other_fields(target: &Target, details: &ClusterDetails) -> bool {
+    let wanted = &details.cluster.wanted;
+    target.spec.flavor_id != wanted.flavor_id
+        || target.spec.master_flavor_id != wanted.master_flavor_id
+        || target.master_count != details.counts.masters
 }
 
 /// Whether a patched value equals the old one after type coercion.

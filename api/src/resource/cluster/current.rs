@@ -22,7 +22,7 @@ use crate::{
         link::{self, Links},
         listing::{Listed, Listing},
         patch::Rules,
-        reply::{NoContent, Reply},
+        reply::Reply,
         time::Timestamp,
         version::{self, Version},
     },
@@ -305,10 +305,4 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error> 
         .await
         .map_err(|error| PATCH.prefer_malformed(&call.body, error))?;
     answer(call, &changed).await
-}
-
-/// `DELETE /v1/clusters/{cluster}`. The response is empty, so the classic API shares this handler.
-pub(crate) async fn delete(call: &Call<'_>) -> Result<NoContent, Error> {
-    let replayed = operations::delete(call, call.param(0)).await?;
-    Ok(Reply::nothing().replayed(replayed))
 }

@@ -10,6 +10,7 @@ pub(crate) mod classic;
 mod common;
 mod container_network;
 pub(crate) mod current;
+pub(crate) mod deletion;
 pub(crate) mod details;
 pub(crate) mod driver;
 pub(crate) mod events;
@@ -26,6 +27,7 @@ pub(crate) mod privileged;
 mod removed_flags;
 pub(crate) mod resources;
 pub(crate) mod resync;
+mod rolls;
 pub(crate) mod trust;
 pub(crate) mod versions;
 

@@ -5,8 +5,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use model::{
     Class, Command, Ident, NamePage, Page, Scope, View,
     cluster::own_labels::OwnLabels,
-    cluster::{Cluster, ClusterSpec, change::Target, query, resolved::ResolvedIds},
-    command::{ClusterCreate, ClusterDelete, ClusterUpdate},
+    cluster::{Cluster, ClusterSpec, change::Target, protection, query, resolved::ResolvedIds},
+    command::{ClusterCreate, ClusterProtect, ClusterUpdate},
     defaults,
     driver::Subject,
     id::{ClusterId, NodeGroupId, OperationId},
@@ -17,8 +17,14 @@ use model::{
 use raft::{Reading, handle::SharedView};
 
 use super::{
-    admission, change, common::Change, details::ClusterDetails, driver, filter::ListFilter, nominal,
-    obstacles, plan::Preview, privileged, trust, versions,
+    admission, change,
+    common::{Change, Protection},
+    details::ClusterDetails,
+    driver,
+    filter::ListFilter,
+    nominal, obstacles,
+    plan::Preview,
+    privileged, trust, versions,
 };
 use crate::{
     encrypt,
@@ -260,6 +266,7 @@ fn compose_create(
     }
     let subject = Subject { cluster: &spec, template: &template.spec };
     let warning = admission::create(call, &driver, subject, master_count, node_count)?;
+    let warning = admission::joined(warning.into_iter().chain(admission::idle_protection(view, &spec)?));
     let max_node_count = admission::max_node_count(call, &driver, subject, node_count)?;
     let id = ClusterId::new(call.uuid());
     let worker_group = NodeGroupId::new(call.uuid());
@@ -378,16 +385,16 @@ async fn update_command(
     details: &ClusterDetails,
     patch: Change,
 ) -> Result<Command, Error> {
-    let Change { node_count, health, rollback, target } = patch;
+    let Change { node_count, health, rollback, target, protection } = patch;
     let cluster = &details.cluster;
     let resizes = node_count.is_some_and(|count| count != details.workers());
+    let changes_settings = target.is_some() || protection.is_some();
+    if changes_settings && (resizes || health.is_some() || rollback) {
+        return Err(Error::invalid(
+            "a change of flavors, labels or masters needs a request without node_count, health or rollback",
+        ));
+    }
     if let Some(target) = target {
-        if resizes || health.is_some() || rollback {
-            return Err(Error::invalid(
-                "a change of flavors, labels or masters needs a request without node_count, health or \
-                 rollback",
-            ));
-        }
         if target.master_count != details.counts.masters {
             call.allow_cluster("cluster:resize", cluster)?;
         }
@@ -395,6 +402,12 @@ async fn update_command(
         return change::command(call, view, cluster, target, batch).await;
     }
     change::refuse_batch_size(call)?;
+    if let Some(Protection(value)) = protection {
+        let label = value.iter().map(|value| (protection::LABEL.to_owned(), value.clone()));
+        admission::validate_labels(&label.collect())?;
+        let expected_revision = cluster.revision;
+        return Ok(Command::ClusterProtect(ClusterProtect { id: cluster.id, expected_revision, value }));
+    }
     admission::group_size(call, &cluster.driver, &cluster.coe, node_count.unwrap_or(0))?;
     admission::growth(call, view, cluster, details.workers(), node_count.unwrap_or(0))?;
     if resizes {
@@ -457,32 +470,6 @@ pub(crate) async fn act<R: Into<Request>>(
     drop(reading);
     let applied = call.write(command).await?;
     read_back(call, &applied, details).await
-}
-
-/// Deletes a cluster; with `force`, even if resources remain. Returns whether the request was a replay.
-pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<bool, Error> {
-    call.allow_any("cluster:delete")?;
-    let scope = call.admin_scope("cluster:delete_all_projects")?;
-    let force = call.query.flag("force")?.unwrap_or(false);
-    if force {
-        call.allow_any("cluster:force_delete")?;
-    }
-    let reading = call.read_newest().await?;
-    if let Some(applied) = call.prior_outcome(&reading)? {
-        return Ok(applied.replayed);
-    }
-    let cluster = require_one(query::find(&*reading.view, ident(name), scope)?, NOUN, name)?;
-    drop(reading);
-    call.allow_cluster("cluster:delete", &cluster)?;
-    if force {
-        call.allow_cluster("cluster:force_delete", &cluster)?;
-    }
-    let expected_revision = call.bound_revision(cluster.revision)?;
-    let command =
-        ClusterDelete { id: cluster.id, expected_revision, operation: OperationId::new(call.uuid()), force };
-    let applied = call.write(Command::ClusterDelete(command)).await?;
-    Box::pin(super::adoption::delete_credential(call, &cluster)).await;
-    Ok(applied.replayed)
 }
 
 /// Reads the cluster after a write. Falls back to `before` if it has already been deleted.

@@ -8,7 +8,7 @@ use model::{
     cluster::{Cluster, upgrade::relabel},
     ledger,
     nodegroup::{DEFAULT_MASTER, NodeGroup},
-    operation::{Kind, Operation},
+    operation::{Kind, Operation, Rollout},
     plan::{Records, Server, ServerChange},
     snapshot, template,
 };
@@ -110,11 +110,8 @@ impl Preview {
         let Some(mut servers) = self.servers.clone() else { return Ok(None) };
         look_up_sizes(call, &mut servers).await?;
         let is_restore = operation.kind() == Kind::ClusterRestore;
-        let batch = match &operation.roll {
-            Some(roll) if roll.batch_max > 0 && !is_restore => Some(roll.batch_max as usize),
-            _ => None,
-        };
-        let peak = |usage: fn(&Server) -> Option<u64>| peak(&servers, batch, self.masters, usage);
+        let roll = operation.roll.as_ref().filter(|roll| roll.batch_max > 0 && !is_restore);
+        let peak = |usage: fn(&Server) -> Option<u64>| peak(&servers, roll, self.masters, usage);
         let quota = Quota {
             instances: peak(|_| Some(1)),
             cores: peak(|server| server.size.map(|(cores, _)| cores)),
@@ -175,11 +172,11 @@ fn planned(ServerChange { group, old, new }: ServerChange) -> PlannedServer {
     }
 }
 
-/// Adds the growth of all servers to the largest batch, in which old and new ones exist together. Without
-/// `batch`, all do.
+/// Adds the growth of all servers to the largest surge, in which old and new ones exist together. Without
+/// `roll`, all do.
 fn peak(
     servers: &[ServerChange],
-    batch: Option<usize>,
+    roll: Option<&Rollout>,
     masters: u32,
     usage: fn(&Server) -> Option<u64>,
 ) -> Option<u64> {
@@ -199,15 +196,15 @@ fn peak(
         }
     }
     let batches = overlaps.into_iter().map(|(group, mut sizes)| {
-        let count = match batch {
+        let count = match roll {
             Some(_) if group == DEFAULT_MASTER => 1,
-            Some(max) => max,
+            Some(roll) => roll.surge_size(group),
             None => sizes.len(),
         };
         sizes.sort_unstable();
         sizes.into_iter().rev().take(count).sum::<u64>()
     });
-    let overlap = if batch.is_some() { batches.max().unwrap_or(0) } else { batches.sum() };
+    let overlap = if roll.is_some() { batches.max().unwrap_or(0) } else { batches.sum() };
     Some(growth.saturating_add(overlap))
 }
 
@@ -229,6 +226,9 @@ mod tests {
             change(DEFAULT_MASTER, Some(3), Some(3)),
             change("b", Some(9), None),
         ]);
+        let peak = |servers: &[ServerChange], batch: Option<u32>, masters, usage| {
+            peak(servers, batch.map(|max| Rollout::new(max, Vec::new())).as_ref(), masters, usage)
+        };
         let cores = |servers: &[ServerChange], batch| peak(servers, batch, 3, |server| Some(server.size?.0));
         assert_eq!(
             [Some(1), Some(2), None].map(|batch| cores(&servers, batch)),

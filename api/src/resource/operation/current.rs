@@ -6,6 +6,7 @@ use std::borrow::Cow;
 
 use model::{
     View,
+    nodegroup::pace::Pace,
     operation::{FailedAttempt, Leftover, Machine, Operation, Rollout, Step, stuck::stuck},
 };
 use schemars::JsonSchema;
@@ -74,6 +75,22 @@ struct RolloutResponse<'a> {
     batches: u32,
     batch: Vec<&'a str>,
     waiting: Vec<&'a str>,
+    /// The groups whose labels set their own limits, in place of `max_batch_size`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    limits: Vec<PaceResponse<'a>>,
+}
+
+/// The limits of one node group, in nodes.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "RollLimits")]
+struct PaceResponse<'a> {
+    nodegroup: &'a str,
+    max_surge: u32,
+    max_unavailable: u32,
+}
+
+fn pace(pace: &Pace) -> PaceResponse<'_> {
+    PaceResponse { nodegroup: &pace.group, max_surge: pace.surge, max_unavailable: pace.unavailable }
 }
 
 fn roll(roll: &Rollout) -> RolloutResponse<'_> {
@@ -84,6 +101,7 @@ fn roll(roll: &Rollout) -> RolloutResponse<'_> {
         batches: roll.batches,
         batch: names(&roll.batch),
         waiting: names(&roll.waiting),
+        limits: roll.paces.iter().map(pace).collect(),
     }
 }
 

@@ -227,6 +227,10 @@ impl<'a> Pass<'a> {
         if first.is_none_or(|first| first.uuid() == created) {
             return Ok(());
         }
+        if !self.entry.value["labels"]["deletion_protection"].is_null() && collection == "clusters" {
+            let unprotect = json!([{"op": "remove", "path": "/labels/deletion_protection"}]);
+            self.client.api.send(&Request::new(Method::PATCH, &[collection, created])?.json(unprotect))?;
+        }
         self.client.api.send(&Request::new(Method::DELETE, &[collection, created])?.waits_for_engine())?;
         Err(Error::Refused("another run has just created it; apply again when that has ended".to_owned()))
     }

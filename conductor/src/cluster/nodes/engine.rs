@@ -133,7 +133,7 @@ impl NodeChange<'_> {
         self.await_no(goal, problem).await.map(drop)
     }
 
-    async fn cluster_version(&self) -> Result<u32, Error> {
+    pub(super) async fn cluster_version(&self) -> Result<u32, Error> {
         let view = self.shared.view().await.map_err(|error| Error::Broken(error.to_string()))?;
         meta::cluster_version(&*view).map_err(|fault| Error::Broken(fault.to_string()))
     }

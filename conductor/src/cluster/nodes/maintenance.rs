@@ -8,6 +8,7 @@ use model::{
     nodegroup,
     operation::{Machine, RestoreTarget},
     snapshot::{self, State, Trigger},
+    version::ROLL_OPTIONS,
 };
 
 use super::{NodeChange, RESCHEDULING, ids, survey};
@@ -81,6 +82,7 @@ impl NodeChange<'_> {
             self.await_masters(&listed, batch).await?;
         }
         self.edit(NodeEdit::Retire(&ids(batch))).await?;
+        self.refill_after(batch).await?;
         let listed = self.list().await?;
         let successors = survey::successors(&listed, batch, &self.job.waiting);
         self.settle(&listed, batch, &successors).await
@@ -100,7 +102,7 @@ impl NodeChange<'_> {
             self.back_up().await?;
             self.engine().await?.prepare_master_upgrade().await?;
         }
-        self.edit(NodeEdit::AddSuccessors(&ids(batch))).await?;
+        self.edit(NodeEdit::AddSuccessors(&ids(self.job.surging(batch)))).await?;
         let with_successors = self.list().await?;
         let successors = survey::successors(&with_successors, batch, &self.job.waiting);
         self.await_ready(&with_successors, &successors).await?;
@@ -112,7 +114,8 @@ impl NodeChange<'_> {
         self.await_masters(listed, batch).await
     }
 
-    /// Ends a change: adds masters, brings the groups to their size, and updates the add-ons.
+    /// Ends a change: adds masters, brings the groups to their size, and updates the workers' labels and taints,
+    /// and the add-ons.
     pub(super) async fn finish_change(&mut self) -> Result<Effect, Error> {
         self.provisioner.require_nodes(self.desired)?.check_changed(self.desired).await?;
         let before = self.list().await?;
@@ -126,7 +129,12 @@ impl NodeChange<'_> {
             let listed = self.list().await?;
             self.await_masters(&listed, &[]).await?;
         }
-        self.provisioner.require_nodes(self.desired)?.publish_settings(self.desired, Ending::Change).await?;
+        let Self { mark, desired, .. } = *self;
+        let nodes = self.provisioner.require_nodes(desired)?;
+        if self.cluster_version().await? >= ROLL_OPTIONS {
+            self.until_done(|| nodes.relabel(mark, desired)).await?;
+        }
+        nodes.publish_settings(desired, Ending::Change).await?;
         Ok(effect)
     }
 

@@ -180,12 +180,13 @@ impl<'a> NodeChange<'a> {
             self.edit(NodeEdit::Surge(to, &ids)).await?;
         }
         self.edit(NodeEdit::Upgrade(to, &ids)).await?;
+        self.refill_after(batch).await?;
         let listed = self.list().await?;
         self.settle(&listed, batch, &survey::upgraded(&listed, batch, &self.job.waiting, &to.image_id)).await
     }
 
     /// Adds the batch's new nodes, and drains the old ones once the new ones are ready. A broken image thus
-    /// costs no running worker.
+    /// costs no running worker, unless the group's pace lets some go first.
     async fn prepare_upgrade(&mut self, batch: &[Machine], to: &TemplateSpec) -> Result<(), Error> {
         let ids = ids(batch);
         let listed = self.list().await?;
@@ -204,7 +205,7 @@ impl<'a> NodeChange<'a> {
             self.back_up().await?;
             self.engine().await?.prepare_master_upgrade().await?;
         }
-        self.edit(NodeEdit::Surge(to, &ids)).await?;
+        self.edit(NodeEdit::Surge(to, &self::ids(self.job.surging(batch)))).await?;
         let listed = self.list().await?;
         let mut added = survey::upgraded(&listed, batch, &self.job.waiting, &to.image_id);
         added.retain(|node| !ids.contains(&node.external_id));
@@ -230,6 +231,10 @@ impl<'a> NodeChange<'a> {
             }
         }
         self.edit(NodeEdit::Upgrade(to, &[])).await?;
+        // An earlier attempt may have left a group short, and without a node that a batch could name.
+        for pace in self.job.sizes.paces.iter().filter(|pace| pace.unavailable > 0) {
+            self.refill(&pace.group).await?;
+        }
         self.provisioner.require_nodes(desired)?.publish_settings(desired, Ending::Upgrade).await
     }
 
@@ -257,6 +262,20 @@ impl<'a> NodeChange<'a> {
             tracing::debug!(cluster = %desired.id, %error, "failed to delete stale nodes from the engine");
         }
         Ok(effect)
+    }
+
+    /// Adds the successors of a batch's workers that have gone first.
+    async fn refill_after(&mut self, batch: &[Machine]) -> Result<(), Error> {
+        match batch.first() {
+            Some(first) if self.job.sizes.removes_first(&first.group) => self.refill(&first.group).await,
+            _ => Ok(()),
+        }
+    }
+
+    async fn refill(&mut self, group: &str) -> Result<(), Error> {
+        let Self { mark, desired, job, .. } = *self;
+        let nodes = self.provisioner.require_nodes(desired)?;
+        self.until_done(|| nodes.refill(mark, desired, group, job.to.as_ref())).await
     }
 
     fn target(&self) -> Result<&'a TemplateSpec, Error> {
@@ -301,14 +320,16 @@ impl<'a> NodeChange<'a> {
         Ok(())
     }
 
-    /// Before the first of several batches, asks the provisioner whether all can succeed.
+    /// Before the first batch, asks the provisioner whether all can succeed. An only batch fails by itself
+    /// before it changes a node, unless it removes workers first.
     async fn check_roll(&self) -> Result<(), Error> {
         let job = self.job;
-        if !job.is_first_batch || job.waiting.is_empty() {
+        let removes_first = job.batch.iter().any(|node| job.sizes.removes_first(&node.group));
+        if !job.is_first_batch || (job.waiting.is_empty() && !removes_first) {
             return Ok(());
         }
         let nodes = [job.batch.as_slice(), &job.waiting].concat();
-        let roll = Roll { nodes: &nodes, batch_max: job.batch_max, to: job.to.as_ref() };
+        let roll = Roll { nodes: &nodes, rollout: &job.sizes, to: job.to.as_ref() };
         match self.provisioner.require_nodes(self.desired)?.check_roll(self.mark, self.desired, roll).await {
             // A read that has timed out leaves no call in doubt.
             Err(Error::Timeout(reason)) => Err(Error::Broken(reason)),

@@ -86,6 +86,18 @@ pub trait Provisioner: Send + Sync {
     /// Deletes the cluster, including its containers.
     async fn delete(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error>;
 
+    /// Lists the resources that the cluster's own software has created in the backend. Timeout:
+    /// [`limit::LOOK`](crate::limit::LOOK).
+    async fn dependents(&self, _cluster: &DesiredCluster) -> Result<model::peer::Dependents, Error> {
+        Ok(model::peer::Dependents::default())
+    }
+
+    /// Deletes the volumes among the [`dependents`](Self::dependents), once [`Self::delete`] is done. Those that
+    /// are in use elsewhere stay.
+    async fn delete_persistent_volumes(&self, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        Err(cluster.unsupported("delete persistent volumes"))
+    }
+
     /// Describes the user's data that a finished operation has left in the backend. Timeout:
     /// [`limit::LOOK`](crate::limit::LOOK).
     async fn kept(&self, _operation: OperationId, _cluster: &DesiredCluster) -> Option<String> {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use async_trait::async_trait;
 use model::{
     id::{NodeGroupId, OperationId},
-    operation::Machine,
+    operation::{Machine, Rollout},
     peer::join::{JoinRequest, JoinResponse},
     template::TemplateSpec,
 };
@@ -45,8 +45,8 @@ pub enum NodeEdit<'a> {
 pub struct Roll<'a> {
     /// In their order.
     pub nodes: &'a [Machine],
-    /// The most workers in a batch.
-    pub batch_max: usize,
+    /// Has the sizes of their batches.
+    pub rollout: &'a Rollout,
     /// The template of an upgrade.
     pub to: Option<&'a TemplateSpec>,
 }
@@ -97,6 +97,23 @@ pub trait Nodes: Sync {
         cluster: &DesiredCluster,
         edit: NodeEdit<'_>,
     ) -> Result<Progress<()>, Error>;
+
+    /// Brings a group back to its size after a batch whose workers have gone before their successors came.
+    /// `to` is the template of an upgrade.
+    async fn refill(
+        &self,
+        _mark: &Mark,
+        cluster: &DesiredCluster,
+        _group: &str,
+        _to: Option<&TemplateSpec>,
+    ) -> Result<Progress<()>, Error> {
+        Err(cluster.unsupported("remove workers before their successors exist"))
+    }
+
+    /// Gives the workers that a change has kept the node labels and taints of their groups.
+    async fn relabel(&self, _mark: &Mark, _cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        Ok(Progress::Done(()))
+    }
 
     /// Fails with [`Error::Refused`] while another controller may be changing the cluster's nodes, and
     /// otherwise if that is unknown.

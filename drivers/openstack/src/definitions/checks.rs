@@ -8,7 +8,7 @@ use drivers_core::{DesiredCluster, Error};
 use labels::Labels;
 use model::{
     driver::{Setting, Subject},
-    nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup, ROLE_WORKER},
+    nodegroup::{DEFAULT_MASTER, DEFAULT_WORKER, NodeGroup, ROLE_WORKER, pace::Amount},
 };
 
 use super::{api_server, dual_stack, machines, networks};
@@ -64,6 +64,14 @@ fn check_labels(
         if !label.is_always_checked && labels::honours(NAME, subject, setting(label.name)) {
             label.text(labels)?;
         }
+    }
+    let is_zero = |label: labels::Label| {
+        label.applies(subject) && label.given(labels).and_then(Amount::parse).is_some_and(Amount::is_zero)
+    };
+    if is_zero(labels::MAX_SURGE) && is_zero(labels::MAX_UNAVAILABLE) {
+        let reason =
+            "the labels max_surge and max_unavailable must not both be 0, or no node could be replaced";
+        return Err(Error::Refused(reason.to_owned()));
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 //!
 //! Add-ons are no part of it: masters take those from the cluster's API.
 
+use drivers_cloud::node_labels;
 use drivers_core::{DesiredCluster, Error};
 use labels::{Change, Kind, Label, Labels};
 use model::{
@@ -11,7 +12,7 @@ use model::{
 use serde_json::json;
 
 use super::safe_default::is_spelled_out;
-use crate::records::groups;
+use crate::records::{groups, slot::Machine};
 
 /// The characters of the digest that are stored.
 const LENGTH: usize = 16;
@@ -65,4 +66,21 @@ fn canonical(label: &Label, labels: &Labels) -> Option<String> {
 
 pub(crate) fn of_masters(desired: &DesiredCluster) -> Result<String, Error> {
     Ok(of(desired, groups::of_masters(desired)?))
+}
+
+/// Whether a worker differs from its group's new nodes in nothing but its node labels and taints.
+pub(crate) fn can_be_relabelled(desired: &DesiredCluster, group: &NodeGroup, machine: &Machine) -> bool {
+    let Some(present) = machine.relabelled.as_ref().or(machine.registration.as_ref()) else { return false };
+    let is_own = |(key, _): &(&str, &str)| ![node_labels::GROUP, node_labels::ROLE].contains(key);
+    let own = present.label_pairs().filter(is_own).map(|(key, value)| (key.to_owned(), value.to_owned()));
+    let mut as_present =
+        NodeGroup { node_labels: own.collect(), node_taints: present.parsed_taints(), ..group.clone() };
+    let without_values = of(desired, &as_present);
+    // Clients write a taint that has no value in two ways, and the digest tells them apart.
+    for taint in &mut as_present.node_taints {
+        taint.value.get_or_insert_default();
+    }
+    let with_empty_values = of(desired, &as_present);
+    let is_known = |own: &String| *own == without_values || *own == with_empty_values;
+    !machine.is_inherited && machine.definition.as_ref().is_some_and(is_known)
 }

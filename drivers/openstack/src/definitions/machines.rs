@@ -136,6 +136,7 @@ pub(crate) fn draft(
         has_signed_kubelet: kubelet_tls::is_certain(desired),
         reserves_resources: RESERVATION.is_on(desired)?,
         is_inherited: false,
+        relabelled: None,
         pins_boot_volume: false,
         pins_data_volume: false,
         control_plane: None,

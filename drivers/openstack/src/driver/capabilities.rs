@@ -141,9 +141,10 @@ impl Capabilities for OpenStackCapabilities {
         after: Records<'_>,
         rows: &[LedgerRow],
         down: &[String],
+        cluster_version: u32,
     ) -> Result<Vec<Machine>, String> {
         let state = decode(rows)?.serving();
-        change::outdated(&of_records(before), &of_records(after), &state, down)
+        change::outdated(&of_records(before), &of_records(after), &state, down, cluster_version)
             .map_err(|error| error.to_string())
     }
 

@@ -27,6 +27,7 @@ use model::{
     cluster::{adoption::Stage, finding::Code, obstacle::Obstacle},
     id::OperationId,
     operation::Kind,
+    peer::Dependents,
 };
 use openstack_client::{HttpTransport, Limits, Transport, keystone};
 use tokio::time::Instant;
@@ -185,6 +186,35 @@ impl Provisioner for OpenStack {
             Box::pin(delete::advance(owned, mark)).await
         });
         with_timeout(limit::PROVISION, ONE_PASS, call).await
+    }
+
+    async fn dependents(&self, cluster: &DesiredCluster) -> Result<Dependents, Error> {
+        let mut state = rows::read(cluster).await?;
+        if !has_ever_run(&state) {
+            return Ok(Dependents::default());
+        }
+        let list = Box::pin(async {
+            let session = self.cloud.session_of(cluster, &mut state).await?;
+            let listed = services::dependents(&session, &state.cloud_name(cluster)).await;
+            listed.map_err(failed("the volumes and load balancers"))
+        });
+        with_timeout(limit::LOOK, "list the volumes and load balancers", list).await
+    }
+
+    async fn delete_persistent_volumes(&self, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        let mut state = rows::read(cluster).await?;
+        if !has_ever_run(&state) {
+            return Ok(Progress::Done(()));
+        }
+        let delete = Box::pin(async {
+            let session = self.cloud.session_of(cluster, &mut state).await?;
+            let deleted = services::delete_volumes(&session, &state.cloud_name(cluster)).await;
+            deleted.map_err(|error| Error::from_openstack("failed to delete the persistent volumes", &error))
+        });
+        if with_timeout(limit::PROVISION, "delete the volumes", delete).await? {
+            return Ok(Progress::Done(()));
+        }
+        Ok(Progress::Working { poll_after: self.settings().cloud.poll })
     }
 
     async fn kept(&self, operation: OperationId, cluster: &DesiredCluster) -> Option<String> {

@@ -17,7 +17,7 @@ use model::{
 use super::{OpenStack, join};
 use crate::{
     kubernetes::{api::Api, control, objects::Secret, trust},
-    operations::{early, edit::Edit, room},
+    operations::{early, edit::Edit, relabel, room},
     owner::OwnedCluster,
     plans::divergence,
     records::{describe, rows},
@@ -71,6 +71,25 @@ impl Nodes for OpenStack {
             _ => cluster,
         };
         Ok(self.apply(mark, cluster, Edit::Nodes(edit)).await?.map(drop))
+    }
+
+    async fn refill(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        group: &str,
+        to: Option<&TemplateSpec>,
+    ) -> Result<Progress<()>, Error> {
+        let cluster = match to {
+            Some(to) => &upgraded(cluster, to),
+            None => cluster,
+        };
+        Ok(self.apply(mark, cluster, Edit::Refill { group, to }).await?.map(drop))
+    }
+
+    async fn relabel(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        let call = Box::pin(relabel::run(self.settings(), mark, cluster));
+        with_timeout(limit::PROVISION, "update the labels and taints of its Nodes", call).await
     }
 
     async fn check_roll(&self, mark: &Mark, cluster: &DesiredCluster, roll: Roll<'_>) -> Result<(), Error> {

@@ -9,6 +9,7 @@ pub(crate) mod api;
 pub(crate) mod autoscaler;
 pub(crate) mod control;
 pub(crate) mod members;
+pub(crate) mod node_labels;
 pub(crate) mod objects;
 pub(crate) mod restarts;
 mod root_ca;

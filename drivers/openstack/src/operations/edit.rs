@@ -17,6 +17,11 @@ pub(crate) enum Edit<'a> {
     Create,
     Update,
     Nodes(NodeEdit<'a>),
+    /// Brings a group of workers back to its size, with the image of `to` in an upgrade.
+    Refill {
+        group: &'a str,
+        to: Option<&'a TemplateSpec>,
+    },
     Restore(RestoreTarget<'a>),
 }
 
@@ -44,6 +49,10 @@ pub(crate) async fn apply(owned: &mut OwnedCluster<'_>, edit: Edit<'_>) -> Resul
             Ok(false)
         }
         Edit::Nodes(edit) => of_nodes(owned, edit).await,
+        Edit::Refill { group, to } => {
+            workers::refill(owned, group, to).await?;
+            Ok(false)
+        }
         Edit::Restore(target) => of_restore(owned, target).await,
     }
 }

@@ -7,6 +7,7 @@
 pub(crate) mod delete;
 pub(crate) mod early;
 pub(crate) mod edit;
+pub(crate) mod relabel;
 pub(crate) mod restored;
 pub(crate) mod room;
 pub(crate) mod verdict;

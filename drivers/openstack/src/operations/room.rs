@@ -32,7 +32,7 @@ pub(crate) async fn check(owned: &OwnedCluster<'_>, mark: &Mark, roll: Roll<'_>)
         if is_upgraded || has_surplus {
             continue;
         }
-        let size = if slot.is_master() { 1 } else { roll.batch_max };
+        let size = if slot.is_master() { 1 } else { roll.rollout.batch_size(&node.group) };
         if let Some(last) =
             batches.last_mut().filter(|last| last.group == node.group && last.old.len() < size)
         {
@@ -60,12 +60,13 @@ pub(crate) async fn check(owned: &OwnedCluster<'_>, mark: &Mark, roll: Roll<'_>)
             group: node.group.clone(),
             old: vec![slot.machine.node.clone()],
             new: new.node.clone(),
+            surge: roll.rollout.surge_size(&node.group),
         });
     }
     match owned.reconciler().shortage(&batches).await {
         Some(shortage) => Err(Error::Refused(format!(
-            "the project's quota is too small, so no node was changed: {shortage}; raise the quota, or shrink a \
-             group first"
+            "the project's quota is too small, so no node was changed: {shortage}; raise the quota, shrink a \
+             group first, or set the label max_surge to 0"
         ))),
         None => Ok(()),
     }

@@ -48,6 +48,18 @@ pub(super) async fn surge(
     Ok(())
 }
 
+/// Adds the workers that a group lacks, with the image of `to`, or else its own.
+pub(super) async fn refill(
+    owned: &mut OwnedCluster<'_>,
+    name: &str,
+    to: Option<&TemplateSpec>,
+) -> Result<(), Error> {
+    let desired = owned.desired;
+    let Some(group) = desired.groups.iter().find(|group| group.name == name) else { return Ok(()) };
+    let image = to.map_or(groups::image_of(desired, group), |to| &to.image_id);
+    fill(owned, Addition { group, image, avoids_zones: false, queued: None }, |_| false).await
+}
+
 /// Gives a group the `count` further nodes that the operation `queued` asks for.
 pub(super) async fn add_early(
     owned: &mut OwnedCluster<'_>,

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use drivers_cloud::addons;
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::spec::NodeId;
-use labels::{Change, Label};
+use labels::{Change, Kind, Label};
 use model::{
     nodegroup::{DEFAULT_MASTER, NodeGroup},
     operation::Machine as Reference,
+    version::ROLL_OPTIONS,
 };
 
 use super::{divergence::has_other_image, permitted, permitted::changed};
@@ -29,6 +30,8 @@ struct Request<'a> {
     after: &'a DesiredCluster,
     state: &'a State,
     kubelets: Level,
+    /// Whether workers can get other node labels and taints in place.
+    relabels: bool,
 }
 
 /// The exceptions to the refusal of changes during an unfinished upgrade.
@@ -40,6 +43,8 @@ enum Upgrade {
     AwaitsMove,
     /// The change only sets the number of masters, because no upgrade can replace one of two.
     AwaitsResize,
+    /// The change only sets the pace, without which the upgrade may not fit into the quota.
+    AwaitsPace,
 }
 
 /// Checks a change, and returns the nodes that it replaces or removes, masters first. `down` names the
@@ -49,6 +54,7 @@ pub(crate) fn outdated(
     after: &DesiredCluster,
     state: &State,
     down: &[String],
+    cluster_version: u32,
 ) -> Result<Vec<Reference>, Error> {
     permitted::check(before, after)?;
     check_encryption(before, after, state)?;
@@ -61,8 +67,12 @@ pub(crate) fn outdated(
         permitted::keep_api_ranges(before, after, reason)?;
     }
     kubelet_tls::check_change(state, before, after)?;
-    let request = Request { before, after, state, kubelets: kubelet_tls::level(after)? };
+    let relabels = cluster_version >= ROLL_OPTIONS;
+    let request = Request { before, after, state, kubelets: kubelet_tls::level(after)?, relabels };
     let upgrade = request.check_upgrade()?;
+    if upgrade == Upgrade::AwaitsPace {
+        return Ok(Vec::new());
+    }
 
     let mut masters = Vec::new();
     let mut workers = Vec::new();
@@ -133,8 +143,11 @@ impl<'a> Request<'a> {
         let Some(slot) = upgraded.iter().find(|slot| slot.is_master() || slot.boot == Boot::Up) else {
             return Ok(Upgrade::Complete);
         };
-        if self.only_moves_nodes() {
+        if self.only_changes(|label| label.change == Change::Zones) {
             return Ok(Upgrade::AwaitsMove);
+        }
+        if self.only_changes(|label| label.kind == Kind::Amount) {
+            return Ok(Upgrade::AwaitsPace);
         }
         if self.state.masters().count() == 2 && self.keeps_definitions() {
             return Ok(Upgrade::AwaitsResize);
@@ -145,8 +158,8 @@ impl<'a> Request<'a> {
         )))
     }
 
-    /// Whether only lists of zones change.
-    fn only_moves_nodes(&self) -> bool {
+    /// Whether nothing changes but some of these labels.
+    fn only_changes(&self, is_permitted: fn(&Label) -> bool) -> bool {
         let mut labels = Vec::from_iter(self.changed_labels());
         for (old, new) in self.groups() {
             let has_same_image = groups::image_of(self.before, old) == groups::image_of(self.after, new);
@@ -155,9 +168,7 @@ impl<'a> Request<'a> {
             }
             labels.extend(changed(self.after, &old.labels, &new.labels));
         }
-        !labels.is_empty()
-            && labels.iter().all(|label| label.change == Change::Zones)
-            && self.keeps_definitions()
+        !labels.is_empty() && labels.iter().all(|label| is_permitted(label)) && self.keeps_definitions()
     }
 
     /// Fails unless the successor of a single master can take over its volume.
@@ -241,7 +252,7 @@ impl<'a> GroupChange<'a> {
     }
 
     fn is_outdated(&self, slot: &Slot) -> bool {
-        let Request { after, state, kubelets, .. } = *self.request;
+        let Request { after, state, kubelets, relabels, .. } = *self.request;
         let lacks_encryption =
             slot.is_master() && control_plane::should_encrypt(after) && !slot.machine.encrypts();
         let differs = self.misplaced.contains(&slot.id)
@@ -252,6 +263,9 @@ impl<'a> GroupChange<'a> {
         }
         if self.upgrade == Upgrade::AwaitsMove && has_other_image(after, self.group, slot) {
             // It has the upgrade's labels too, and is ahead of the settings instead of behind them.
+            return false;
+        }
+        if relabels && definition::can_be_relabelled(after, self.group, &slot.machine) {
             return false;
         }
         match &slot.machine.definition {

@@ -101,14 +101,19 @@ impl<'a> Forecast<'a> {
         Turnover { leaving, missing }
     }
 
-    /// Returns the number of nodes that are replaced together.
-    fn batch_size(&self, is_masters: bool) -> usize {
-        if is_masters {
-            return 1;
-        }
-        match &self.operation.roll {
-            Some(roll) if roll.batch_max > 0 && self.restored.is_none() => roll.batch_max as usize,
-            _ => usize::MAX,
+    /// Returns how many nodes make room for the new one at this position, and for those that are added with it.
+    fn vacated_at(&self, group: &NodeGroup, position: usize) -> usize {
+        let (size, surge) = match &self.operation.roll {
+            _ if groups::prefix(group) == MASTERS => (1, 1),
+            Some(roll) if self.restored.is_none() => {
+                (roll.batch_size(&group.name), roll.surge_size(&group.name))
+            }
+            _ => (usize::MAX, usize::MAX),
+        };
+        match position % size {
+            offset if offset == surge => size - surge,
+            0 => surge,
+            _ => 0,
         }
     }
 
@@ -140,15 +145,12 @@ impl<'a> Forecast<'a> {
         if self.avoids_zones(is_masters) {
             spread.avoid(self.state, &machine.node.flavor.id);
         }
-        let batch_size = self.batch_size(is_masters);
         let mut next_index = self.state.head.next_index.get(&prefix).copied().unwrap_or_default();
         let mut changes = Vec::new();
         for position in 0..missing {
-            if position.is_multiple_of(batch_size) {
-                let batch = leaving.iter().skip(position).take(batch_size);
-                for slot in batch.filter(|slot| slot.is_kept()) {
-                    spread.vacate(&slot.machine);
-                }
+            let vacated = leaving.iter().skip(position).take(self.vacated_at(group, position));
+            for slot in vacated.filter(|slot| slot.is_kept()) {
+                spread.vacate(&slot.machine);
             }
             let old = leaving.get(position).copied();
             let name = match old {

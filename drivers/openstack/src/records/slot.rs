@@ -5,7 +5,7 @@ use infrastructure::{
     gate::Overlap,
     spec::{Node, NodeId, Tier},
 };
-use model::operation::Machine as Reference;
+use model::{nodegroup::Taint, operation::Machine as Reference};
 use serde::{Deserialize, Serialize};
 
 /// The [`NodeId::group`] of the masters.
@@ -38,6 +38,9 @@ pub(crate) struct Machine {
     pub definition: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registration: Option<Registration>,
+    /// The labels and taints that a change has given its Node since. Its kubelet keeps `registration`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub relabelled: Option<Registration>,
     /// Whether its zone comes from a list.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_spread: bool,
@@ -110,6 +113,24 @@ impl Machine {
 pub(crate) struct Registration {
     pub labels: String,
     pub taints: String,
+}
+
+impl Registration {
+    /// Returns the labels as keys and values.
+    pub(crate) fn label_pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.labels.split(',').filter_map(|label| label.split_once('='))
+    }
+
+    /// Returns the taints. The flag's form cannot tell an empty value from none.
+    pub(crate) fn parsed_taints(&self) -> Vec<Taint> {
+        let parse = |text: &str| {
+            let (pair, effect) = text.rsplit_once(':')?;
+            let (key, value) = pair.split_once('=')?;
+            let value = (!value.is_empty()).then(|| value.to_owned());
+            Some(Taint { key: key.to_owned(), value, effect: effect.to_owned() })
+        };
+        self.taints.split(',').filter_map(parse).collect()
+    }
 }
 
 impl From<[String; 2]> for Registration {

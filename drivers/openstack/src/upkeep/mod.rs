@@ -23,7 +23,7 @@ use self::health::Outlook;
 use crate::{
     base::{errors::require, settings::Settings, stage},
     definitions::{access, dual_stack},
-    kubernetes::{admission, adopted_nodes, api::Api, control, members},
+    kubernetes::{admission, adopted_nodes, api::Api, control, members, node_labels},
     masters::{membership, recovery, remove},
     owner::{OwnedCluster, Purpose, audit, cloud::Cloud, listener, overdue},
     records::{
@@ -266,5 +266,16 @@ async fn update_objects(settings: &Settings, api: &Api<'_>, state: &State, epoch
     let published = limit::with_timeout(limit::LOOK, "store api_url", members::publish(settings, api));
     let (webhooks, published) = tokio::join!(webhooks, published);
     let adopted = Box::pin(adopted_nodes::update(api, state)).await;
-    webhooks.and(published).and(adopted)
+    let relabelled = if may_be_outdated { Ok(()) } else { Box::pin(relabel_nodes(api, state)).await };
+    webhooks.and(published).and(adopted).and(relabelled)
+}
+
+/// Fails while Nodes are left, so that the next round comes soon.
+async fn relabel_nodes(api: &Api<'_>, state: &State) -> Result<(), Error> {
+    for _ in 0..MAX_PASSES {
+        if node_labels::reconcile(api, state).await? {
+            return Ok(());
+        }
+    }
+    Err(Error::Broken("some Nodes lack the labels and taints of their group".to_owned()))
 }

@@ -29,7 +29,9 @@ pub(super) fn label(desired: &mut DesiredCluster, name: &str, value: &str) {
 impl World {
     fn outdated(&self, after: &DesiredCluster) -> Result<Vec<Machine>, String> {
         with_records(&self.desired, |before| {
-            with_records(after, |after| OpenStackCapabilities.outdated(before, after, &self.rows(), &[]))
+            with_records(after, |after| {
+                OpenStackCapabilities.outdated(before, after, &self.rows(), &[], model::version::VERSION)
+            })
         })
     }
 

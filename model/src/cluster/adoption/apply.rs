@@ -208,7 +208,8 @@ pub(crate) fn advance(context: &mut Context<'_>, command: &AdoptionMove) -> Comm
         // This can still refuse, so it comes before any write.
         let deletion =
             ClusterDelete { id: previous.id, operation: command.operation, ..ClusterDelete::default() };
-        delete::delete(context, &deletion)?
+        // The cluster keeps running, so its protection does not apply.
+        delete::delete_as(context, &deletion, None)?
     } else {
         done_to(previous.id.bytes(), context.index)?
     };

@@ -315,10 +315,10 @@ fn clusters() -> impl Strategy<Value = Command> {
             Command::ClusterUpdate(ClusterUpdate { id: cluster, expected_revision, node_count, health, operation: id(operation), rollback })
         }),
         1 => (some(), expected(), operation(), any::<bool>()).prop_map(|(cluster, expected_revision, operation, force)| {
-            Command::ClusterDelete(ClusterDelete { id: cluster, expected_revision, operation: id(operation), force })
+            Command::ClusterDelete(ClusterDelete { id: cluster, expected_revision, operation: id(operation), force, deletes_volumes: false })
         }),
         1 => (some(), some(), expected(), operation()).prop_map(|(one, other, expected_revision, operation)| {
-            let delete = |cluster, expected_revision, operation| ClusterDelete { id: cluster, expected_revision, operation: id(operation), force: false };
+            let delete = |cluster, expected_revision, operation| ClusterDelete { id: cluster, expected_revision, operation: id(operation), force: false, deletes_volumes: false };
             let deletes = vec![delete(one, expected_revision, operation), delete(other, 0, operation + 10)];
             Command::ClustersDelete(ClustersDelete { deletes })
         }),

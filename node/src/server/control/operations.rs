@@ -122,9 +122,13 @@ pub(super) async fn supersede(
     };
     let operation = OperationId::new(handle.platform().id());
     let command = match by {
-        Successor::Delete if old.kind() != Kind::ClusterDelete => {
-            Command::ClusterDelete(ClusterDelete { id, expected_revision, operation, force: false })
-        }
+        Successor::Delete if old.kind() != Kind::ClusterDelete => Command::ClusterDelete(ClusterDelete {
+            id,
+            expected_revision,
+            operation,
+            force: false,
+            deletes_volumes: false,
+        }),
         Successor::Resize(node_count) if node_count > NODES_MAX => {
             bail!("a node group has at most {NODES_MAX} nodes");
         }
@@ -157,7 +161,7 @@ pub(super) async fn supersede(
 pub(super) async fn force_delete(handle: &Handle, operator: &Operator, name: &str) -> Result<OperationRow> {
     let id = found(handle, name).await?.id;
     let operation = OperationId::new(handle.platform().id());
-    let delete = ClusterDelete { id, expected_revision: 0, operation, force: true };
+    let delete = ClusterDelete { id, expected_revision: 0, operation, force: true, deletes_volumes: false };
     begin(handle, operator, Command::ClusterDelete(delete)).await
 }
 

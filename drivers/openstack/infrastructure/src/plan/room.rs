@@ -18,6 +18,8 @@ pub struct Batch {
     pub old: Vec<Node>,
     /// The definition of each successor.
     pub new: Node,
+    /// The most workers that get their successors before they go.
+    pub surge: usize,
 }
 
 fn cost(node: &Node) -> [(Quota, u64); 7] {
@@ -41,29 +43,35 @@ fn add(unused: &mut BTreeMap<Quota, i64>, node: &Node, sign: i64) {
     }
 }
 
-/// Describes the first batch that would not fit, unless that is the very first: it fails by itself, before
-/// anything has changed.
+/// Describes the first batch that would not fit. The very first successors are left out: they fail by
+/// themselves, before anything has changed.
 pub(crate) fn shortage(quotas: &Quotas, batches: &[Batch]) -> Option<String> {
     let mut unused = quotas.unused.clone();
     for (position, batch) in batches.iter().enumerate() {
         let before = unused.clone();
-        // Workers get their successors first. A master can go first, if the quota is tight.
-        let (early, late) =
-            if batch.new.tier == Tier::Masters { (&*batch.old, &[][..]) } else { (&[][..], &*batch.old) };
-        for old in early {
-            add(&mut unused, old, 1);
-        }
-        for _ in &batch.old {
+        let lack = |unused: &BTreeMap<Quota, i64>| {
+            let is_short = |(quota, left): &(&Quota, &i64)| **left < 0 && Some(*left) < before.get(*quota);
+            let (quota, left) = unused.iter().find(is_short)?;
+            let (group, amount) = (&batch.group, left.unsigned_abs());
+            Some(format!("replacing the nodes of {group} would need {amount} more {}", unit(*quota)))
+        };
+        // A master can go first, if the quota is tight.
+        let is_of_masters = batch.new.tier == Tier::Masters;
+        let surge = if is_of_masters { 0 } else { batch.surge.min(batch.old.len()) };
+        for _ in 0..surge {
             add(&mut unused, &batch.new, -1);
         }
-        let is_short = |(quota, left): &(&Quota, &i64)| **left < 0 && Some(*left) < before.get(*quota);
-        if let Some((quota, left)) = unused.iter().find(is_short) {
-            let group = &batch.group;
-            let lacking = format!("{} more {}", left.unsigned_abs(), unit(*quota));
-            return (position > 0).then(|| format!("replacing the nodes of {group} would need {lacking}"));
+        if let Some(lack) = lack(&unused) {
+            return (position > 0).then_some(lack);
         }
-        for old in late {
+        for old in &batch.old {
             add(&mut unused, old, 1);
+        }
+        for _ in surge..batch.old.len() {
+            add(&mut unused, &batch.new, -1);
+        }
+        if let Some(lack) = lack(&unused) {
+            return (position > 0 || !is_of_masters).then_some(lack);
         }
     }
     None
@@ -76,7 +84,21 @@ mod tests {
 
     fn batch(tier: Tier, nodes: usize, old_cores: u64, new_cores: u64) -> Batch {
         let node = |cores| Node { tier, flavor: Flavor { cores, ..Flavor::default() }, ..Node::default() };
-        Batch { group: format!("{tier:?}"), old: vec![node(old_cores); nodes], new: node(new_cores) }
+        Batch {
+            group: format!("{tier:?}"),
+            old: vec![node(old_cores); nodes],
+            new: node(new_cores),
+            surge: nodes,
+        }
+    }
+
+    #[test]
+    fn workers_that_go_first_need_no_spare_quota_but_must_be_replaceable() {
+        let quotas = Quotas { unused: [(Quota::Cores, 0)].into(), ..Quotas::default() };
+        let without_surge = |new_cores| [Batch { surge: 0, ..batch(Tier::Workers, 2, 2, new_cores) }];
+        assert_eq!(shortage(&quotas, &without_surge(2)), None);
+        let expected = "replacing the nodes of Workers would need 4 more cores";
+        assert_eq!(shortage(&quotas, &without_surge(4)).as_deref(), Some(expected));
     }
 
     #[test]
