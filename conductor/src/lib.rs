@@ -61,6 +61,7 @@ pub mod tunnels;
 
 mod orphans;
 
+mod awake_hours;
 mod ca_expiry;
 
 mod waiters;

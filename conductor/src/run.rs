@@ -8,7 +8,7 @@ use tokio::{sync::Notify, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    ca_expiry,
+    awake_hours, ca_expiry,
     credentials::Credentials,
     error::Error,
     expire, fleet,
@@ -128,6 +128,7 @@ impl Conductor {
         parts.spawn(until(last.clone(), async move { tunnels.keep_alive().await }));
         parts.spawn(until(last.clone(), fleet::run(Arc::clone(&self.shared))));
         parts.spawn(until(last.clone(), snapshots::run(Arc::clone(&self.shared))));
+        parts.spawn(until(last.clone(), awake_hours::run(Arc::clone(&self.shared))));
         parts.spawn(until(last.clone(), encryption::run(Arc::clone(&self.shared))));
         parts.spawn(ok(stale_health::run(Arc::clone(&self.shared), Arc::clone(&self.grants), last.clone())));
         parts.spawn(ok(outbox::retention::run(Arc::clone(&self.shared), last.clone())));

@@ -210,6 +210,7 @@ fn removes_member(command: &Command, member: u64) -> bool {
 
 fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
     cluster::adoption::guard::admit(context, &command)?;
+    cluster::hibernation::guard::admit(context, &command)?;
     match command {
         Command::MemberJoin(command) => member::apply::join(context, &command),
         Command::MemberStarted(command) => member::apply::started(context, &command),
@@ -276,6 +277,7 @@ fn run(context: &mut Context<'_>, command: Command) -> CommandResult {
         Command::ClusterAdopt(command) => cluster::adoption::apply::adopt(context, *command),
         Command::AdoptionMove(command) => cluster::adoption::apply::advance(context, &command),
         Command::ClusterProtect(command) => cluster::protection::protect(context, &command),
+        Command::ClusterHibernation(command) => cluster::hibernation::apply::request(context, &command),
         Command::ClusterRestore(command) => cluster::restore::restore(context, &command),
         Command::ClusterAccess(command) => cluster::access::record(context, &command),
         Command::SnapshotCreate(command) => snapshot::apply::create(context, &command),

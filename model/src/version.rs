@@ -43,6 +43,9 @@ pub const DELETION_OPTIONS: u32 = 23;
 /// include all groups, and node labels and taints change in place.
 pub const ROLL_OPTIONS: u32 = 23;
 
+/// The cluster version from which a cluster can [hibernate](crate::cluster::hibernation).
+pub const HIBERNATION: u32 = 23;
+
 /// The cluster version from which a restore can name a zone.
 pub const RESTORE_ZONES: u32 = 23;
 
@@ -226,6 +229,7 @@ pub fn needed(command: &Command) -> u32 {
         Command::ClusterChange(command) if command.target.spec.label_version > 0 => {
             command.target.spec.label_version
         }
+        Command::ClusterHibernation(_) => HIBERNATION,
         Command::ClusterProtect(_) => DELETION_OPTIONS,
         Command::ClusterDelete(command) if command.deletes_volumes => DELETION_OPTIONS,
         Command::ClustersDelete(command) if command.deletes.iter().any(|one| one.deletes_volumes) => {

@@ -305,6 +305,17 @@ class ClusterOptions(unittest.TestCase):
         member.call("DELETE", "cluster_templates/", [template_id], 204)
 
 
+class Protection(unittest.TestCase):
+    def test_a_protected_cluster_is_not_deleted(self) -> None:
+        template_id = member.create_template(name="protected")
+        cluster_id = member.create_cluster("protected", template_id, {"deletion_protection": True}, node_count=1)
+        self.assertIn("is protected", member.call("DELETE", "clusters/", [cluster_id], 500))
+        self.assertIn(cluster_id, member.ids("clusters/"))
+        member.api.patch(f"/clusters/{cluster_id}", json=[{"op": "remove", "path": "/labels/deletion_protection"}])
+        member.delete_cluster(cluster_id)
+        member.call("DELETE", "cluster_templates/", [template_id], 204)
+
+
 class Quotas(unittest.TestCase):
     def test_create_update_delete(self) -> None:
         key = {"project_id": member.project_id, "resource": "Cluster"}

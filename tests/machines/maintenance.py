@@ -70,8 +70,9 @@ def new_flavor() -> None:
 
 def new_node_label() -> None:
     patch = [{"op": "add", "path": "/node_labels/tier", "value": "web"}]
-    with Availability(lasting), as_planned(lasting, "PATCH", "/nodegroups/default-worker", patch):
+    with Availability(lasting), as_planned(lasting, "PATCH", "/nodegroups/default-worker", patch) as plan:
         lasting.change("nodegroup", "update", "lasting", "default-worker", "add", "node_labels/tier=web")
+    assert not plan["servers"]
     assert [node["metadata"]["labels"].get("tier") for node in lasting.nodes().values()] == [None, "web", "web"]
 
 

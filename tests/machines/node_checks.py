@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from accidents import upload_image
 from cloud import OUTSIDE, Cluster, Tenant, etcd_members, eventually, is_ready, log, machines
 from maintenance import nodes
+from sequences import flavor
 from workloads import Availability, deploy_web, pod, start
 
 demo = Tenant("demo")
@@ -91,9 +92,10 @@ def set_contents(root: str) -> None:
 def podless_change() -> None:
     """The first worker's successor joins and becomes ready, but no worker is drained."""
     before = guarded.servers()
+    flavor("node-other")
     set_contents("kubernetes-podless")
     with Availability(guarded):
-        command = ["nodegroup", "update", guarded.name, "default-worker", "add", "node_labels/tier=web"]
+        command = ["nodegroup", "update", guarded.name, "default-worker", "replace", "flavor_id=node-other"]
         shown = guarded.change(*command, status="UPDATE_FAILED")
     assert_kept(before, shown["status_reason"])
 

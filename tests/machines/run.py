@@ -21,6 +21,7 @@ import autoscaler
 import clients
 import hand_built
 import hardware
+import lifecycle
 import maintenance
 import members as conductors
 import minors
@@ -63,6 +64,7 @@ GROUPS = {
     "topology": topology.STEPS + outages.STEPS,
     "hardware": hardware.STEPS,
     "node_checks": node_checks.STEPS,
+    "lifecycle": lifecycle.STEPS,
     "small_addons": small_addons.STEPS,
     "minors": minors.STEPS,
     "tenant": tenant.STEPS,

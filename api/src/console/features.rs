@@ -5,7 +5,7 @@ use model::{
     cluster::{Status, adoption::Need, protection},
     driver::{Capabilities, Subject},
     nodegroup, template,
-    version::{DELETION_OPTIONS, ROLL_OPTIONS},
+    version::{DELETION_OPTIONS, HIBERNATION, ROLL_OPTIONS},
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::require_enabled;
 use crate::{
     error::Error,
-    resource::cluster::{deletion, driver, operations::readable},
+    resource::cluster::{deletion, driver, hibernation, operations::readable},
     rest::{call::Call, reply::Reply},
 };
 
@@ -38,6 +38,8 @@ pub(crate) struct Features {
     /// Whether flavors, labels and the number of masters can be changed.
     can_change: bool,
     can_run_containers: bool,
+    can_hibernate: bool,
+    can_wake: bool,
     /// Whether a deletion would be refused because of the label `deletion_protection`.
     is_protected: bool,
     can_protect: bool,
@@ -56,8 +58,10 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
     let is_changeable = cluster.status().changeable();
     let is_kubernetes = cluster.coe == "kubernetes";
     // Changes of size are queued behind a running update.
-    let is_running = is_changeable || cluster.status() == Status::UpdateInProgress;
-    let takes_changes = is_changeable && cluster.permits(Need::Whole);
+    let is_awake = cluster.hibernation.is_none();
+    let is_running = is_awake && (is_changeable || cluster.status() == Status::UpdateInProgress);
+    let is_whole = is_changeable && cluster.permits(Need::Whole);
+    let takes_changes = is_whole && (is_awake || cluster.is_asleep());
     let has_own_nodes =
         driver.is_some_and(|driver| driver.creates_servers() || driver.has_privileged_nodes(&cluster.coe));
     let groups = nodegroup::query::of_cluster(&*view, cluster.id)?;
@@ -85,6 +89,12 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
             && cluster_version >= ROLL_OPTIONS
             && groups.iter().any(|group| !group.is_default),
         can_change: is_maintained && takes_changes,
+        can_hibernate: is_maintained
+            && is_whole
+            && !cluster.is_asleep()
+            && cluster_version >= HIBERNATION
+            && hibernation::has_storage(call, &cluster.driver, subject, masters),
+        can_wake: is_whole && !is_awake,
         can_run_containers: !is_kubernetes && is_running,
         driver: cluster.driver,
         coe: cluster.coe,

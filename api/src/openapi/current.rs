@@ -77,6 +77,11 @@ pub(super) const LINES: &[Line] = &[
          that is given.",
     ),
     plain(
+        "POST /v1/clusters/{cluster}/actions/hibernate",
+        "Deletes all servers of a cluster, and keeps its address, objects and volumes.",
+    ),
+    plain("POST /v1/clusters/{cluster}/actions/wake", "Gives a hibernated cluster new servers."),
+    plain(
         "POST /v1/clusters/{cluster}/actions/resync",
         "Brings the cluster's records in line with the cloud, without touching a node.",
     ),

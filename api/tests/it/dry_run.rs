@@ -203,7 +203,6 @@ async fn unsupported_dry_run_is_refused_without_effect() {
     server.post("/v1/clusters", r#"{"name":"c","cluster_template_id":"t"}"#).send().await.is(202);
     let before = everything(&server).await;
     for (method, path, body) in [
-        ("DELETE", "/v1/clusters/c", ""),
         ("DELETE", "/v1/clustertemplates/t", ""),
         ("POST", "/v1/nodes", r#"{"type":"virt"}"#),
         ("PATCH", "/v1/certificates/c", ""),

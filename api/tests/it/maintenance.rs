@@ -15,12 +15,19 @@ use crate::{
     server::Answer,
 };
 
-async fn native() -> OwnedCluster {
+pub(crate) async fn native() -> OwnedCluster {
     OwnedCluster::create("openstack", "kubernetes", json!({"master_lb_enabled": true, "node_count": 2})).await
 }
 
 impl OwnedCluster {
-    async fn send(&self, method: &str, rest: &str, body: &Value, is_dry: bool) -> Answer {
+    /// Gives the cluster an API address, without which it takes no node group.
+    pub(crate) async fn report_address(&self) {
+        let api_address = Some("https://192.0.2.1:6443".to_owned());
+        let observed = Some(Observed { api_address, ..Observed::default() });
+        self.observe(Observation { observed, ..Observation::default() }).await;
+    }
+
+    pub(crate) async fn send(&self, method: &str, rest: &str, body: &Value, is_dry: bool) -> Answer {
         let mut request = self.server.ask(method, &format!("{}{rest}", self.path)).at("latest");
         if is_dry {
             request = request.header("jeroboam-dry-run", "true");
@@ -31,7 +38,7 @@ impl OwnedCluster {
     }
 }
 
-fn set(path: &str, value: impl Into<Value>) -> Value {
+pub(crate) fn set(path: &str, value: impl Into<Value>) -> Value {
     json!([
         {
             "op": if path.starts_with("/labels/") { "add" } else { "replace" },
@@ -131,9 +138,7 @@ async fn a_shrinking_group_loses_its_broken_nodes_and_then_those_of_its_fullest_
 #[tokio::test]
 async fn a_dry_run_lists_the_servers_and_the_quota() {
     let cluster = native().await;
-    let observed =
-        Some(Observed { api_address: Some("https://192.0.2.1:6443".to_owned()), ..Observed::default() });
-    cluster.observe(Observation { observed, ..Observation::default() }).await;
+    cluster.report_address().await;
     let group =
         json!({"name": "pool", "node_count": 2, "flavor_id": "gpu", "labels": {"boot_volume_size": "30"}});
     let plan = cluster.send("POST", "/nodegroups", &group, true).await.is(200).json()["plan"].take();

@@ -86,6 +86,10 @@ pub(crate) enum Cluster {
         #[command(flatten)]
         rollout: Rollout,
     },
+    /// Stop all pods and delete all servers. The cluster keeps its address, objects and persistent volumes
+    Hibernate(Action),
+    /// Give a hibernated cluster new servers, at its former size
+    Wake(Action),
     /// Delete a cluster, with its containers and snapshots
     #[command(visible_alias = "rm")]
     Delete(Delete),
@@ -128,6 +132,23 @@ pub(crate) enum Cluster {
 pub(crate) struct Named {
     /// The cluster's name or UUID
     pub(super) cluster: String,
+}
+
+/// A change that has no options of its own.
+#[derive(Debug, Args)]
+pub(crate) struct Action {
+    #[command(flatten)]
+    target: Named,
+    #[command(flatten)]
+    change: Change,
+}
+
+impl Action {
+    fn run(&self, client: &Client, action: &str) -> Result<(), Error> {
+        let cluster = client.cluster(&self.target.cluster)?;
+        let request = Request::new(Method::POST, &[CLUSTERS, &cluster.uuid, "actions", action])?;
+        self.change.submit(client, &cluster, request)
+    }
 }
 
 #[derive(Debug, Args)]
@@ -284,6 +305,8 @@ impl Cluster {
                 }
                 rollout.act(client, &target.cluster, "upgrade", body)
             }
+            Self::Hibernate(action) => action.run(client, "hibernate"),
+            Self::Wake(action) => action.run(client, "wake"),
             Self::Delete(delete) => delete.run(client),
             Self::Wait { target, timeout } => {
                 let cluster = client.cluster_or_deleted(&target.cluster)?;

@@ -12,7 +12,7 @@
 use std::time::Duration;
 
 use model::{
-    cluster::Cluster,
+    cluster::{Cluster, hibernation::step},
     id::ClusterId,
     operation::{Kind, Operation, State},
 };
@@ -31,7 +31,7 @@ pub const UPGRADE: &str = "provision.upgrade";
 /// Applies the rest of a change, after its batches.
 pub const CHANGE: &str = "provision.change";
 /// Replaces the masters with ones that start from a snapshot.
-pub const RESTORE: &str = "provision.restore";
+pub const RESTORE: &str = step::RESTORE;
 /// Installs new credentials.
 pub const ROTATE: &str = "provision.rotate";
 /// Creates the Keystone trust that later steps pass to the nodes.
@@ -81,6 +81,14 @@ pub fn decide(cluster: &Cluster, operation: &Operation, facts: &Facts) -> Next {
         Kind::ClusterChange => when_quiet(facts, plan(CHANGE)),
         Kind::ClusterRestore if done(operation, RESTORE) => Next::Finish,
         Kind::ClusterRestore => when_quiet(facts, plan(RESTORE)),
+        Kind::ClusterHibernate if done(operation, step::STOP) => {
+            Next::End(State::Succeeded, "the cluster is hibernated".to_owned())
+        }
+        Kind::ClusterHibernate if done(operation, step::DRAIN) => when_quiet(facts, plan(step::STOP)),
+        Kind::ClusterHibernate => when_quiet(facts, plan(step::DRAIN)),
+        Kind::ClusterWake if done(operation, step::JOIN) => Next::Finish,
+        Kind::ClusterWake if done(operation, step::START) => when_quiet(facts, plan(step::JOIN)),
+        Kind::ClusterWake => when_quiet(facts, plan(step::START)),
         kind if kind.renews() && operation.trustor.is_some() => when_quiet(facts, plan(DELEGATE)),
         kind if kind.renews() && done(operation, ROTATE) && must_revoke => when_quiet(facts, plan(RETURN)),
         kind if kind.renews() && done(operation, ROTATE) => Next::Finish,

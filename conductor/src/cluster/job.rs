@@ -32,7 +32,11 @@ pub(crate) struct Job {
     pub(super) to: Option<TemplateSpec>,
     /// Whether it is a change to another number of masters.
     pub(super) changes_master_count: bool,
-    /// The source of a restore.
+    /// Whether it stops all nodes.
+    pub(super) hibernates: bool,
+    /// Whether the cluster has got another template in its sleep.
+    pub(super) was_upgraded_asleep: bool,
+    /// The source of a restore or of a wake-up, or the one that a hibernation has taken.
     pub(super) snapshot: Option<Snapshot>,
     /// The zone that a restore names.
     pub(super) restore_zone: Option<String>,
@@ -86,8 +90,12 @@ impl Job {
             Some(id) => snapshot::by_id(view, operation.cluster, id)?,
             None => None,
         };
+        let hibernates = operation.kind() == Kind::ClusterHibernate;
+        let hibernation = cluster.as_ref().and_then(|cluster| cluster.hibernation.as_ref());
         let roll = operation.roll.unwrap_or_default();
         Ok(Self {
+            hibernates,
+            was_upgraded_asleep: hibernation.is_some_and(|hibernation| hibernation.is_upgraded),
             is_first_batch: roll.batches == 1,
             sizes: Rollout { paces: roll.paces, ..Rollout::new(roll.batch_max, Vec::new()) },
             batch: roll.batch,
@@ -112,7 +120,7 @@ impl Job {
 
 /// Whether operations of this kind can turn on an add-on, and so need a trust that was deferred.
 pub(crate) fn changes_labels(kind: Kind) -> bool {
-    matches!(kind, Kind::ClusterUpgrade | Kind::ClusterChange)
+    matches!(kind, Kind::ClusterUpgrade | Kind::ClusterChange | Kind::ClusterWake)
 }
 
 /// Whether operations of this kind pass the cluster's trust to its nodes.

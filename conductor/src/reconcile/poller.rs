@@ -150,6 +150,11 @@ impl Poller {
         self.handle.clear_hint();
         self.polled_for = None;
         let baseline = self.baseline.take();
+        if cluster_view.cluster.is_stopped() {
+            self.stop_watching();
+            healer.down = None;
+            return Ok(false);
+        }
         let deleting = cluster_view.open.iter().any(|operation| operation.kind() == Kind::ClusterDelete);
         if self.inherited && (deleting || cluster_view.provisioned().is_none()) {
             self.announce_epoch(cluster_view).await?;

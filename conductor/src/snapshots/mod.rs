@@ -143,7 +143,7 @@ async fn own_unfinished(shared: &Shared) -> Result<Vec<Unfinished>, TaskError> {
     for snapshot in snapshot::unfinished(&*view, MAX_UNFINISHED)? {
         let Some(epoch) = shared.epoch_in(&view, snapshot.cluster)? else { continue };
         let project = cluster::query::by_id(&*view, snapshot.cluster)?.unwrap_or_default().project_id;
-        let is_awaited = snapshot.state() == State::Creating && snapshot.trigger() == Trigger::MasterChange;
+        let is_awaited = snapshot.state() == State::Creating && snapshot.trigger().is_awaited();
         own.push(Unfinished { snapshot, epoch, claim: Claim { project, is_awaited } });
     }
     own.sort_by_key(|Unfinished { snapshot, claim, .. }| {

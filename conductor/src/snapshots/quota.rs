@@ -6,7 +6,7 @@
 use drivers_core::Error;
 use model::{
     Page, Scope, cluster,
-    snapshot::{self, Snapshot, Trigger},
+    snapshot::{self, Snapshot},
 };
 
 use crate::{error::TaskError, shared::Shared};
@@ -17,8 +17,8 @@ const PAGE: usize = 16;
 /// Fails if the project has no room for a snapshot of `bytes`.
 pub(super) async fn check(shared: &Shared, snapshot: &Snapshot, bytes: u64) -> Result<(), Error> {
     let (quota, _) = shared.settings.snapshot_quota;
-    // A full quota must not block an upgrade.
-    let limit = if snapshot.trigger() == Trigger::MasterChange { quota.saturating_mul(2) } else { quota };
+    // A full quota must not block an upgrade or a hibernation.
+    let limit = if snapshot.trigger().is_awaited() { quota.saturating_mul(2) } else { quota };
     let used = used(shared, snapshot).await.map_err(|error| Error::Broken(error.to_string()))?;
     match used {
         Some(used) if used.saturating_add(bytes) > limit => Err(Error::Refused(format!(

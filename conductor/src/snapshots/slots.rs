@@ -8,7 +8,7 @@ const PER_PROJECT: usize = 2;
 /// A snapshot's need for a slot.
 pub(super) struct Claim {
     pub(super) project: String,
-    /// Whether a change of masters waits for it.
+    /// Whether an operation waits for it.
     pub(super) is_awaited: bool,
 }
 

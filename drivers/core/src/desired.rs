@@ -47,6 +47,8 @@ pub struct DesiredCluster {
     pub tunnel: Option<Tunnel>,
     /// The cluster's CAs, if its provisioner uses them.
     pub authorities: CertificateAuthorities,
+    /// Whether the records say that it is not [awake](model::cluster::hibernation).
+    pub is_hibernated: bool,
     /// The cluster's Keystone trust. Set only for calls that pass it to the nodes.
     pub trust: Option<Trust>,
     /// The access to the cluster's ledger, if its provisioner uses the cluster's CAs.
@@ -110,6 +112,7 @@ impl DesiredCluster {
             access: None,
             tunnel: None,
             authorities: CertificateAuthorities::default(),
+            is_hibernated: cluster.hibernation.is_some(),
             trust: None,
             ledger: LedgerHandle::default(),
             adoption: cluster.adoption.clone(),

@@ -56,7 +56,8 @@ pub use observed::{
     NodeCoverage, ObservedContainer, ObservedEngine, ObservedNode, Phase, Provisioned, TaggedResource,
 };
 pub use provision::{
-    Credentials, Ending, NodeEdit, Nodes, Pending, Progress, Provisioner, Snapshots, Upkeep, Volumes,
+    Credentials, Ending, Hibernation, NodeEdit, Nodes, Pending, Progress, Provisioner, Snapshots, Upkeep,
+    Volumes,
 };
 pub use registry::Registry;
 pub use trust::{Trust, Trusts};

@@ -62,6 +62,8 @@ pub const fn call(kind: Kind) -> Duration {
         | Kind::ClusterHeal
         | Kind::ClusterChange
         | Kind::ClusterRestore
+        | Kind::ClusterHibernate
+        | Kind::ClusterWake
         | Kind::ClusterCredentials
         | Kind::NodeGroupCreate
         | Kind::NodeGroupUpdate

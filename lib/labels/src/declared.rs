@@ -197,6 +197,8 @@ declare! {
     ETCD_SNAPSHOT_RETENTION = "etcd_snapshot_retention", Integer(1, MAX_RETENTION), OpenStack, Live, default: Some("7");
     /// Opts into the operator's fleet upgrades, at these times.
     MAINTENANCE_WINDOW = "maintenance_window", Hours, OpenStack, Live;
+    /// The cluster hibernates outside these hours, and wakes for them.
+    AWAKE_HOURS = "awake_hours", Schedule, OpenStack, Live, since: 23;
     /// Refuses the cluster's deletion. It can be changed with every driver and in every status, and takes effect at once.
     DELETION_PROTECTION = "deletion_protection", Boolean, All, Live, is_always_checked: true, if_ignored: Accept, reserved: 23;
     /// Deletes the volumes of Cinder CSI with the cluster, whatever their reclaim policy is.

@@ -17,6 +17,8 @@ use model::{
     nodegroup::pace::Amount,
 };
 
+use crate::awake_hours::AwakeHours;
+
 /// Each one becomes a rule of a security group.
 const MAX_CIDRS: usize = 50;
 /// Four labels with options share Nova's user data.
@@ -86,6 +88,8 @@ pub enum Kind {
     Version,
     #[display("an hour or more in UTC, such as 02:00-05:00 or Sat-Sun 22:00-04:00")]
     Hours,
+    #[display("always, never, or a period and its time zone, such as Mon-Fri 07:00-19:00 Europe/Berlin")]
+    Schedule,
     #[display("one line of at most {MAX_LINE_BYTES} bytes, without $")]
     Line,
 }
@@ -122,6 +126,7 @@ impl Kind {
             Self::Mirrors => is_list(text, MAX_ITEMS, |item| Some(Mirror::parse(item)?.registry)),
             Self::Version => KubeVersion::parse(text).is_some(),
             Self::Hours => Window::parse(text).is_some(),
+            Self::Schedule => AwakeHours::read(text).is_ok(),
             // The kubelet would expand `$(NAME)` in the API server's command.
             Self::Line => {
                 text.len() <= MAX_LINE_BYTES && !text.contains(|char: char| char.is_control() || char == '$')

@@ -10,7 +10,10 @@ use model::{
     network::{self, Cidr, Ipv6Cidr},
 };
 
-use crate::kind::{Kind, ipv6_cidr, items};
+use crate::{
+    awake_hours::AwakeHours,
+    kind::{Kind, ipv6_cidr, items},
+};
 
 /// The labels of a cluster, template or node group.
 pub type Labels = BTreeMap<String, String>;
@@ -158,6 +161,9 @@ impl Label {
         let Some(text) = self.given(labels).or(self.default) else { return Ok(None) };
         if self.kind == Kind::Hours {
             Window::read(text).map_err(|expected| self.invalid(expected))?;
+        }
+        if self.kind == Kind::Schedule {
+            AwakeHours::read(text).map_err(|expected| self.invalid(expected))?;
         }
         if self.kind.accepts(text) {
             return Ok(Some(text));

@@ -4,6 +4,7 @@
 //! Labels that neither Jeroboam nor Magnum defines are the user's own. Apply reads a few labels itself,
 //! because its rules change only with the cluster version.
 
+pub mod awake_hours;
 mod declared;
 mod kind;
 mod label;

@@ -330,6 +330,8 @@ pub fn eligibility(
     let health = cluster.observed.as_ref().and_then(|observed| observed.health);
     let reason = if !cluster.permits(cluster::adoption::Need::Whole) {
         "is being adopted from Magnum"
+    } else if cluster.hibernation.is_some() {
+        "is hibernated"
     } else if cluster.status().in_progress() {
         "has an operation in progress"
     } else if cluster.status().failed() {

@@ -1,10 +1,10 @@
-//! Invariants of snapshots and of the version catalog.
+//! Invariants of snapshots, of hibernation and of the version catalog.
 
 use crate::{
     catalog::CatalogEntry,
-    cluster::Cluster,
+    cluster::{Cluster, protection},
     record,
-    snapshot::{Snapshot, State},
+    snapshot::{self, Snapshot, State},
     tables::{Fault, View},
     template::Template,
 };
@@ -16,6 +16,18 @@ pub(super) fn check(view: &(impl View + ?Sized), violations: &mut Vec<String>) -
         }
         if snapshot.state() == State::Ready && snapshot.contents.is_none() {
             violations.push(format!("snapshot {} is ready without contents", snapshot.id));
+        }
+    }
+    for cluster in record::all::<Cluster>(view)? {
+        let Some(hibernation) = &cluster.hibernation else { continue };
+        let is_deleted = protection::is_being_deleted(&cluster);
+        if hibernation.stage().has_masters() && cluster.operation.is_none() {
+            violations.push(format!("cluster {} runs, and is not awake", cluster.id));
+        }
+        if let Some(id) = hibernation.snapshot.filter(|_| !is_deleted)
+            && snapshot::by_id(view, cluster.id, id)?.is_none_or(|found| found.state() != State::Ready)
+        {
+            violations.push(format!("cluster {} has lost the snapshot that it wakes from", cluster.id));
         }
     }
     for entry in record::all::<CatalogEntry>(view)? {

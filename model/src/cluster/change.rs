@@ -11,7 +11,7 @@ use crate::{
     cluster::{
         Cluster, ClusterSpec, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
-        protection,
+        hibernation, protection,
         resolved::ResolvedIds,
         update::visible,
         upgrade::{ensure_idle, remaining},
@@ -136,11 +136,28 @@ pub(crate) fn change(context: &mut Context<'_>, command: ClusterChange) -> Comma
     if target.master_count.is_multiple_of(2) {
         return refuse(Class::Invalid, "masters-even", "the number of masters must be odd");
     }
+    if cluster.is_asleep() {
+        let done = store_asleep(context, &cluster, &target)?;
+        context.warn(&cluster, warning.as_deref());
+        return Ok(done);
+    }
     let protection = target.spec.labels.get(protection::LABEL).cloned();
     let done = start(context, &cluster, target, &Rollout::new(max_batch_size, nodes), (operation, None))?;
     protection::store(context, &visible(context, id)?, protection.as_ref())?;
     context.warn(&cluster, warning.as_deref());
     Ok(done)
+}
+
+/// Changes a cluster that has no nodes to replace.
+fn store_asleep(context: &mut Context<'_>, previous: &Cluster, target: &Target) -> CommandResult {
+    let groups = nodegroup::query::of_cluster(context.tables, previous.id)?;
+    if target.master_count != nodegroup::query::counts(&groups).masters {
+        let message = "the number of masters of a hibernated cluster cannot change; wake it first";
+        return refuse(Class::Conflict, "cluster-hibernated", message);
+    }
+    let mut cluster = previous.clone();
+    store_groups(context, &mut cluster, target)?;
+    hibernation::apply::store_settings(context, previous, cluster)
 }
 
 /// Resumes an unfinished change, starting with the interrupted batch.
@@ -197,12 +214,18 @@ pub(super) fn commit(
     operation: &Operation,
 ) -> Result<(), Fault> {
     let Some(target) = &operation.target else { return Ok(()) };
+    let protection = cluster.wanted.labels.get(protection::LABEL).cloned();
+    store_groups(context, cluster, target)?;
+    protection::set(context, cluster, protection.as_ref())
+}
+
+/// Applies a target to a cluster, and stores its groups.
+fn store_groups(context: &mut Context<'_>, cluster: &mut Cluster, target: &Target) -> Result<(), Fault> {
     let before = nodegroup::query::of_cluster(context.tables, cluster.id)?;
     let mut after = before.clone();
-    let protection = cluster.wanted.labels.get(protection::LABEL).cloned();
     target.apply(cluster, &mut after);
     for (previous, group) in before.iter().zip(after).filter(|(previous, group)| *previous != group) {
         nodegroup::apply::store(context, previous, group);
     }
-    protection::set(context, cluster, protection.as_ref())
+    Ok(())
 }

@@ -3,7 +3,7 @@
 
 use crate::{
     Change,
-    cluster::{Cluster, Status, change, create::set_status, query, resize, rollback, upgrade},
+    cluster::{Cluster, Status, change, create::set_status, hibernation, query, resize, rollback, upgrade},
     cluster_secrets, container,
     context::Context,
     event::EventDraft,
@@ -102,6 +102,10 @@ fn set_final_status(
         updated_ms: Some(context.wall_ms),
         ..previous.clone()
     };
+    hibernation::apply::operation_ended(
+        &mut cluster,
+        succeeded && operation.kind() == Kind::ClusterHibernate,
+    );
     if succeeded {
         match operation.kind() {
             Kind::ClusterUpgrade => cluster = upgrade::commit(context, cluster, operation)?,
@@ -134,7 +138,9 @@ fn set_final_status(
         Kind::ClusterUpgrade => target.is_some_and(|named| {
             upgrade::Selection { named, further: &operation.further_groups }.includes(group)
         }),
-        Kind::ClusterChange | Kind::ClusterRestore => group.status().in_progress(),
+        Kind::ClusterChange | Kind::ClusterRestore | Kind::ClusterHibernate | Kind::ClusterWake => {
+            group.status().in_progress()
+        }
         _ if !operation.group_changes.is_empty() => {
             operation.group_changes.iter().any(|change| change.group == group.id)
         }

@@ -121,6 +121,7 @@ codes! {
     VersionUnsupported = "version-unsupported" in "warning.version", InText("upgrade the cluster");
     PoliciesUnenforced = "policies-unenforced" in "warning.network_policies", InText("create a new cluster");
     Ipv6SubnetDeleted = "ipv6-subnet-deleted" in "warning.ipv6", Fixed("create the subnet again");
+    Hibernated = "hibernated" in "warning.hibernation", Fixed("to use it, run `jeroboam cluster wake`");
     RestoreStopped = "restore-stopped" in "warning.restore", InText("restore a snapshot again");
     AdoptionOpen = "adoption-open" in "warning.adoption", Fixed("ask the cloud's operator");
     MastersUnrenewed = "masters-unrenewed" in "warning.certificates", InText("replace that master");

@@ -41,7 +41,7 @@ pub const DEFAULT_DELAY_S: u64 = 300;
 /// Returns the delay before a failed node is replaced, in milliseconds of log time, or `None` if auto-healing
 /// is off.
 pub fn policy(cluster: &Cluster) -> Option<u64> {
-    if !is_enabled(cluster) || !cluster.permits(Need::Workers) {
+    if !is_enabled(cluster) || !cluster.permits(Need::Workers) || cluster.hibernation.is_some() {
         return None;
     }
     let seconds =

@@ -25,6 +25,7 @@ pub mod declined;
 pub(crate) mod delete;
 pub mod finding;
 pub mod heal;
+pub mod hibernation;
 pub mod master;
 pub(crate) mod observation;
 pub mod obstacle;
@@ -115,6 +116,12 @@ pub struct Cluster {
     /// Set if Magnum has created it.
     #[prost(message, optional, boxed, tag = "270")]
     pub adoption: Option<Box<adoption::Adoption>>,
+    /// Set unless it is awake.
+    #[prost(message, optional, boxed, tag = "280")]
+    pub hibernation: Option<Box<hibernation::Hibernation>>,
+    /// Absent if it has never been hibernated.
+    #[prost(message, optional, boxed, tag = "281")]
+    pub last_hibernation_request: Option<Box<hibernation::LastRequest>>,
 }
 
 /// The user-defined fields of a cluster, with the template's values copied at creation. Absent fields are

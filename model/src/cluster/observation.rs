@@ -29,6 +29,10 @@ pub(crate) fn apply(context: &mut Context<'_>, seen: &Observation) -> Result<boo
     let Some(cluster) = query::by_id(context.tables, seen.cluster)? else {
         return Ok(false);
     };
+    // It may have been made before the servers were given up.
+    if cluster.is_stopped() {
+        return Ok(false);
+    }
     let mut changed = false;
     for container in &seen.containers {
         changed |= observe_container(context, &cluster, container, seen.epoch)?;

@@ -6,7 +6,7 @@
 
 use crate::{
     Change,
-    cluster::{Cluster, Status, create::set_group_status, update::visible},
+    cluster::{Cluster, Status, create::set_group_status, hibernation, update::visible},
     command::ClusterReset,
     context::{Abort, CommandResult, Context, done_to, refuse},
     event::EventDraft,
@@ -42,7 +42,7 @@ pub(crate) fn reset(context: &mut Context<'_>, command: &ClusterReset) -> Comman
         close(context, &running, &End { state: State::Cancelled, reason, ..End::default() })?;
     }
     let reason = Some(command.reason.clone()).filter(|reason| !reason.is_empty());
-    let cluster = Cluster {
+    let mut cluster = Cluster {
         revision: context.index,
         status: status.into(),
         status_reason: reason.clone(),
@@ -52,6 +52,7 @@ pub(crate) fn reset(context: &mut Context<'_>, command: &ClusterReset) -> Comman
         updated_ms: Some(context.wall_ms),
         ..previous.clone()
     };
+    hibernation::apply::operation_ended(&mut cluster, false);
     record::replace(context.tables, Some(&previous), &cluster);
     context.changes.push(Change::Cluster(cluster.id));
     let words = format!("{} to {}: {}", previous.status().word(), status.word(), command.reason);

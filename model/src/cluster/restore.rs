@@ -5,6 +5,7 @@ use crate::{
     cluster::{
         Status,
         create::{accepted, begin, set_group_status, timeout_ms},
+        hibernation,
         update::visible,
         upgrade::ensure_idle,
     },
@@ -62,6 +63,7 @@ fn start(
     ensure_idle(&previous)?;
     operation::ensure_capacity(context, &previous)?;
     let cluster = begin(context, &previous, Status::UpdateInProgress, command.operation);
+    hibernation::apply::wake_by_restore(context, &cluster);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |group| group.is_default)?;
     let request =
         Request::new(command.operation, &cluster, Kind::ClusterRestore, timeout_ms(&cluster.wanted));

@@ -39,11 +39,14 @@ pub struct Findings {
     /// One sentence for each difference.
     #[prost(string, repeated, tag = "5")]
     pub notes: Vec<String>,
+    /// Whether a cluster that is recorded as hibernated has servers.
+    #[prost(bool, tag = "6")]
+    pub has_woken: bool,
 }
 
 pub(crate) fn resync(context: &mut Context<'_>, command: ClusterResync) -> CommandResult {
     let ClusterResync { id, expected_revision, findings, template } = command;
-    let Findings { epoch, rows, groups, image, notes } = findings;
+    let Findings { epoch, rows, groups, image, notes, has_woken } = findings;
     let previous = visible(context, id)?;
     check_revision(expected_revision, previous.revision)?;
     if previous.operation.is_some() {
@@ -63,6 +66,7 @@ pub(crate) fn resync(context: &mut Context<'_>, command: ClusterResync) -> Comma
     ledger::write(context, LedgerWrite { cluster: id, epoch, changes: rows, secret: None })?;
     let mut cluster =
         Cluster { revision: context.index, updated_ms: Some(context.wall_ms), ..previous.clone() };
+    cluster.hibernation.take_if(|_| has_woken);
     for found in groups {
         match nodegroup::query::by_id(context.tables, found.id)?.filter(|group| group.cluster == id) {
             Some(group) => update_group(context, &mut cluster, &group, found),

@@ -12,7 +12,7 @@ use crate::{
     cluster::{
         Cluster, ClusterSpec, Status,
         create::{accepted, begin, set_group_status, timeout_ms},
-        master,
+        hibernation, master,
         own_labels::{self, OwnLabels},
         protection,
         resize::{ensure_not_deleting, group},
@@ -86,10 +86,41 @@ pub(crate) fn upgrade(context: &mut Context<'_>, command: &ClusterUpgrade) -> Co
     // images.
     let resolved_image = if group.resolved_image.is_some() { command.resolved_image.clone() } else { None };
     let target = Target { selection, template: &template, resolved_image };
-    let roll = Rollout { waiting, ..target.rollout(context, &cluster, command.max_batch_size)? };
-    let done = start(context, &cluster, target, roll, command.operation, None)?;
+    let done = if cluster.is_asleep() {
+        store_asleep(context, &cluster, target)?
+    } else {
+        let roll = Rollout { waiting, ..target.rollout(context, &cluster, command.max_batch_size)? };
+        start(context, &cluster, target, roll, command.operation, None)?
+    };
     context.warn(&cluster, command.warning.as_deref());
     Ok(done)
+}
+
+/// Upgrades a cluster that has no nodes to replace. That is the way out if its image has been deleted.
+fn store_asleep(context: &mut Context<'_>, previous: &Cluster, target: Target<'_>) -> CommandResult {
+    let upgrade = Operation {
+        template: Some(target.template.id),
+        group: Some(target.selection.named.id),
+        further_groups: target.selection.further.to_vec(),
+        resolved_image: target.resolved_image,
+        ..Operation::default()
+    };
+    let mut cluster = previous.clone();
+    record_own_labels(context, &mut cluster)?;
+    let mut cluster = commit(context, cluster, &upgrade)?;
+    if let Some(hibernation) = &mut cluster.hibernation {
+        hibernation.is_upgraded |= target.selection.named.is_default;
+    }
+    hibernation::apply::store_settings(context, previous, cluster)
+}
+
+/// Infers the origin of an older cluster's labels, while it still has the template that it has inherited from.
+fn record_own_labels(context: &Context<'_>, cluster: &mut Cluster) -> Result<(), Fault> {
+    if cluster.wanted.own_labels.is_none() && version::of(&context.meta) >= OWN_LABELS {
+        let old = template::query::by_id(context.tables, cluster.template_id)?.unwrap_or_default();
+        cluster.wanted.own_labels = Some(Box::new(OwnLabels::infer(&cluster.wanted, &old.spec)));
+    }
+    Ok(())
 }
 
 /// Resumes an unfinished upgrade, starting with the interrupted batch.
@@ -207,10 +238,7 @@ fn start(
     let template = template.id;
     let begun = begin(context, previous, Status::UpdateInProgress, id);
     let mut cluster = Cluster { next_template_id: Some(template), ..begun.clone() };
-    if cluster.wanted.own_labels.is_none() && version::of(&context.meta) >= OWN_LABELS {
-        let old = template::query::by_id(context.tables, cluster.template_id)?.unwrap_or_default();
-        cluster.wanted.own_labels = Some(Box::new(OwnLabels::infer(&cluster.wanted, &old.spec)));
-    }
+    record_own_labels(context, &mut cluster)?;
     record::replace(context.tables, Some(&begun), &cluster);
     set_group_status(context, &cluster, Status::UpdateInProgress, None, |group| selection.includes(group))?;
     let request = Request {

@@ -82,7 +82,8 @@ impl Window {
         Ok(Self { first_day, days, start_minute, minutes })
     }
 
-    fn contains(self, unix_ms: u64) -> bool {
+    /// Whether it is open at this time.
+    pub fn contains(self, unix_ms: u64) -> bool {
         // Counted from an opening, so that a window across midnight belongs to one day.
         let minute = unix_ms / 60_000 + (THURSDAY + 7 - self.first_day + 7) * DAY_MINUTES - self.start_minute;
         minute % DAY_MINUTES < self.minutes && (minute / DAY_MINUTES) % 7 < self.days

@@ -122,6 +122,23 @@ pub struct ClusterDelete {
     pub deletes_volumes: bool,
 }
 
+/// Hibernate a cluster, or wake it.
+#[derive(Clone, PartialEq, Message)]
+pub struct ClusterHibernation {
+    /// The cluster.
+    #[prost(message, required, tag = "1")]
+    pub id: ClusterId,
+    /// The required revision, or 0 for any.
+    #[prost(uint64, tag = "2")]
+    pub expected_revision: u64,
+    /// ID of the operation.
+    #[prost(message, required, tag = "3")]
+    pub operation: OperationId,
+    /// Whether it is to wake.
+    #[prost(bool, tag = "4")]
+    pub wakes: bool,
+}
+
 /// Set or remove the label that protects a cluster against deletion.
 #[derive(Clone, PartialEq, Message)]
 pub struct ClusterProtect {

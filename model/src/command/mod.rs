@@ -34,8 +34,8 @@ pub use adoption::{AdoptionMove, ClusterAdopt};
 pub use catalog::{CatalogSet, FleetAdvance, FleetSet, WaveMember};
 pub use cluster::{
     ClusterAccess, ClusterChange, ClusterCreate, ClusterCredentials, ClusterDelete, ClusterHeal,
-    ClusterProtect, ClusterReset, ClusterResize, ClusterRestore, ClusterResync, ClusterRotate, ClusterUpdate,
-    ClusterUpgrade, ClustersDelete, HealthReport,
+    ClusterHibernation, ClusterProtect, ClusterReset, ClusterResize, ClusterRestore, ClusterResync,
+    ClusterRotate, ClusterUpdate, ClusterUpgrade, ClustersDelete, HealthReport,
 };
 pub use cluster_secrets::{
     CaExpiryWarning, Reencrypted, Rewrapped, SecretsReseal, SecretsRotate, SpecEncrypt,
@@ -84,7 +84,7 @@ pub struct Proposal {
         tags = "16, 17, 18, 19, 20, 24, 25, 26, 32, 33, 34, 35, 40, 41, 42, 48, 49, 50, 51, 52, 53, 56, 57, \
                 58, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 72, 73, 74, 75, 76, 80, 81, 82, 83, 84, 85, \
                 86, 87, 88, 89, 90, 100, 101, 102, 103, 170, 171, 172, 220, 230, 231, 232, 233, 234, 235, \
-                236, 237, 238, 240, 241, 250, 260, 261, 262, 270, 271, 280"
+                236, 237, 238, 240, 241, 250, 260, 261, 262, 270, 271, 280, 281"
     )]
     pub command: Option<Command>,
 }
@@ -372,4 +372,7 @@ pub enum Command {
     /// Turn a cluster's deletion protection on or off.
     #[prost(message, tag = "280")]
     ClusterProtect(ClusterProtect),
+    /// Hibernate a cluster, or wake it.
+    #[prost(message, tag = "281")]
+    ClusterHibernation(ClusterHibernation),
 }

@@ -3,7 +3,7 @@
 
 use crate::{
     Change,
-    cluster::{self, observation},
+    cluster::{self, hibernation, observation},
     cluster_secrets,
     command::{DelegatedTrust, Expire, Observation, Observe, OperationEnd, StepBegin, StepEnd},
     context::{Abort, CommandResult, Context, Rejection, refuse},
@@ -116,6 +116,7 @@ pub(crate) fn step_begin(context: &mut Context<'_>, command: &StepBegin) -> Comm
     };
     operation.steps.push(step.clone());
     record_step(context, &previous, &operation, "step.begun", &step);
+    hibernation::apply::step_begun(context, &operation, &step.name, step.epoch)?;
     Ok(done(context, &operation))
 }
 
@@ -197,6 +198,7 @@ pub(crate) fn step_end(context: &mut Context<'_>, command: &StepEnd) -> CommandR
             if !batch.is_empty() && context.is_open(Gate::TimeoutPerBatch) {
                 rollout::restart_timeout(context, &mut operation)?;
             }
+            hibernation::apply::step_done(context, &operation, &command.name)?;
             if operation.kind() != Kind::ClusterUpgrade {
                 node::removed::confirm(context, operation.cluster, &batch, command.epoch)?;
             }

@@ -174,7 +174,7 @@ pub struct Operation {
     /// For a change: the spec that the cluster gets if it succeeds.
     #[prost(message, optional, boxed, tag = "230")]
     pub target: Option<Box<Target>>,
-    /// For a restore: the snapshot.
+    /// The snapshot that a restore or a wake-up reads, or that a hibernation takes.
     #[prost(message, optional, tag = "231")]
     pub snapshot: Option<SnapshotId>,
     /// For a restore: the availability zone of the new masters, if the user has chosen one.
@@ -289,6 +289,10 @@ pub enum Kind {
     ContainerUpdate = 17,
     /// Creates a container's lost replicas again.
     ContainerHeal = 18,
+    /// Deletes all servers of a cluster, and keeps its state.
+    ClusterHibernate = 19,
+    /// Gives a hibernated cluster new servers.
+    ClusterWake = 20,
     /// Creates a node group.
     NodeGroupCreate = 80,
     /// Updates a node group.
@@ -330,6 +334,8 @@ impl Kind {
             Self::ClusterHeal => "cluster.heal",
             Self::ClusterChange => "cluster.change",
             Self::ClusterRestore => "cluster.restore",
+            Self::ClusterHibernate => "cluster.hibernate",
+            Self::ClusterWake => "cluster.wake",
             Self::NodeGroupCreate => "nodegroup.create",
             Self::NodeGroupUpdate => "nodegroup.update",
             Self::NodeGroupDelete => "nodegroup.delete",
@@ -363,10 +369,15 @@ impl Kind {
     /// Returns whether this kind may process nodes in batches.
     pub fn rolls(self) -> bool {
         self.leads()
+            || self.concerns_hibernation()
             || matches!(
                 self,
                 Self::ClusterUpgrade | Self::ClusterHeal | Self::ClusterChange | Self::ClusterRestore
             )
+    }
+    /// Returns whether this kind hibernates or wakes a cluster.
+    pub fn concerns_hibernation(self) -> bool {
+        matches!(self, Self::ClusterHibernate | Self::ClusterWake)
     }
     /// Returns whether this kind is a deletion, which cannot be undone and so cannot be cancelled.
     pub fn removes(self) -> bool {

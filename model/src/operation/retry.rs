@@ -46,6 +46,9 @@ pub(crate) fn retry(context: &mut Context<'_>, command: &OperationRetry) -> Comm
         Kind::ClusterUpgrade => cluster::upgrade::retry(context, &old, command.retry),
         Kind::ClusterChange => cluster::change::retry(context, &old, command.retry),
         Kind::ClusterRestore => cluster::restore::retry(context, &old, command.retry),
+        Kind::ClusterHibernate | Kind::ClusterWake => {
+            cluster::hibernation::apply::retry(context, &old, command.retry)
+        }
         Kind::ClusterRotate => cluster::rotate::retry(context, &old, command.retry),
         Kind::ClusterCredentials => cluster::credentials::retry(context, &old, command.retry, secrets),
         Kind::NodeGroupCreate | Kind::NodeGroupUpdate | Kind::NodeGroupDelete => {

@@ -22,7 +22,8 @@ use crate::{
 const MAX_MANUAL: usize = 20;
 /// The most records of one cluster, including those whose objects cannot be deleted.
 const MAX_RECORDS: usize = 200;
-/// The number of snapshots before changes of masters, and of failed automatic ones, that are kept.
+/// The number of snapshots that are kept of those before changes of masters, of those of hibernations, and of
+/// failed automatic ones.
 const KEPT: u32 = 3;
 
 /// Returns a snapshot, or refuses.
@@ -89,11 +90,16 @@ pub(crate) fn create(context: &mut Context<'_>, command: &SnapshotCreate) -> Com
     done_to(id.bytes(), context.index)
 }
 
-/// Returns the snapshot that the cluster is being restored from.
+/// Returns the snapshot that the cluster's operation needs.
 fn in_use(context: &Context<'_>, cluster: &Cluster) -> Result<Option<SnapshotId>, Fault> {
     let Some(id) = cluster.operation else { return Ok(None) };
     let running = operation::query::by_id(context.tables, id)?;
     Ok(running.and_then(|operation| operation.snapshot))
+}
+
+/// Whether a hibernated cluster would lose its state with this snapshot.
+fn holds_state(cluster: &Cluster, snapshot: &Snapshot) -> bool {
+    cluster.hibernation.as_ref().is_some_and(|hibernation| hibernation.snapshot == Some(snapshot.id))
 }
 
 fn mark_deleting(context: &mut Context<'_>, snapshot: &Snapshot) {
@@ -104,7 +110,12 @@ fn mark_deleting(context: &mut Context<'_>, snapshot: &Snapshot) {
 pub(crate) fn delete(context: &mut Context<'_>, command: &SnapshotDelete) -> CommandResult {
     let cluster = visible(context, command.cluster)?;
     let snapshot = find(context, cluster.id, command.snapshot)?;
-    if in_use(context, &cluster)? == Some(snapshot.id) {
+    let is_in_use = in_use(context, &cluster)? == Some(snapshot.id);
+    if holds_state(&cluster, &snapshot) || (is_in_use && cluster.hibernation.is_some()) {
+        let message = format!("the cluster needs snapshot {} to wake", snapshot.id);
+        return refuse(Class::Conflict, "snapshot-in-use", message);
+    }
+    if is_in_use {
         return refuse(
             Class::Conflict,
             "snapshot-in-use",
@@ -189,7 +200,7 @@ fn prune(context: &mut Context<'_>, cluster: &Cluster, newest: &Snapshot) -> Res
         .iter()
         .filter(|snapshot| snapshot.trigger == newest.trigger && snapshot.state == newest.state);
     for snapshot in alike.skip(kept as usize) {
-        if Some(snapshot.id) != in_use {
+        if Some(snapshot.id) != in_use && !holds_state(cluster, snapshot) {
             mark_deleting(context, snapshot);
         }
     }

@@ -90,6 +90,8 @@ pub enum Trigger {
     Schedule = 1,
     /// An operation that is about to change the masters.
     MasterChange = 2,
+    /// A hibernation.
+    Hibernation = 3,
 }
 
 /// The state of a snapshot.
@@ -113,7 +115,13 @@ impl Trigger {
             Self::Manual => "manual",
             Self::Schedule => "schedule",
             Self::MasterChange => "master_change",
+            Self::Hibernation => "hibernation",
         }
+    }
+
+    /// Whether an operation waits for such a snapshot.
+    pub fn is_awaited(self) -> bool {
+        matches!(self, Self::MasterChange | Self::Hibernation)
     }
 }
 
@@ -187,7 +195,7 @@ fn has_etcd(status: Status) -> bool {
 pub fn is_due(view: &(impl View + ?Sized), cluster: &Cluster, now_ms: u64) -> Result<bool, Fault> {
     let seconds = cluster.wanted.labels.get(INTERVAL).and_then(|text| text.trim().parse::<u32>().ok());
     let Some(seconds) = seconds else { return Ok(false) };
-    if seconds < MIN_INTERVAL_S || !has_etcd(cluster.status()) {
+    if seconds < MIN_INTERVAL_S || !has_etcd(cluster.status()) || cluster.hibernation.is_some() {
         return Ok(false);
     }
     let interval_ms = u64::from(seconds) * 1000;

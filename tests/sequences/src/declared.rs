@@ -25,13 +25,15 @@ const FIXED: [&str; 9] = [
 pub(crate) struct Declared {
     created: Value,
     labels: BTreeMap<String, BTreeSet<String>>,
+    /// The last value of `deletion_protection`, which no other request may change.
+    pub protection: Option<Value>,
 }
 
 impl Declared {
     pub(crate) fn new(created: &Value) -> Self {
         let labels = created["labels"].as_object().into_iter().flatten();
         let labels = labels.map(|(name, value)| (name.clone(), BTreeSet::from([text(value).to_owned()])));
-        Self { created: created.clone(), labels: labels.collect() }
+        Self { created: created.clone(), labels: labels.collect(), protection: None }
     }
 
     pub(crate) fn note_request(&mut self, body: &Value) {
@@ -53,6 +55,10 @@ impl Declared {
                 "invariant 9, a field has changed unasked: {field} is {now}, not {before}"
             );
         }
+        ensure!(
+            self.protection.as_ref().is_none_or(|value| shown.get("deletion_protection") == Some(value)),
+            "invariant 9, the protection has changed unasked"
+        );
         for (name, value) in shown {
             let is_written = self.labels.get(name).is_some_and(|values| values.contains(text(value)));
             ensure!(is_written, "invariant 9, a label was not written by its user: {name}={value}");

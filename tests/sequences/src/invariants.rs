@@ -38,14 +38,22 @@ impl Run {
             Action::BlockTraffic | Action::ZoneFull => false,
             Action::Budget => matches!(
                 action,
-                Action::Grow | Action::AddGroup | Action::ReplaceMaster | Action::MasterFlavor
+                Action::Grow
+                    | Action::AddGroup
+                    | Action::ReplaceMaster
+                    | Action::MasterFlavor
+                    | Action::Hibernate
             ),
             Action::NoHost => {
-                !matches!(action, Action::WorkerFlavor | Action::MasterFlavor)
+                !matches!(action, Action::WorkerFlavor | Action::MasterFlavor | Action::RollAndGrow)
                     && site.nodes().count() > site.masters().count()
             }
             _ => action == Action::RotateCa || (action.changes_only_workers() && OF_MASTERS.contains(fault)),
         };
+        if action == Action::Wake {
+            let is_undisturbed = !self.is_disturbed && !site.is_damaged() && site.faults.is_empty();
+            return self.cluster["hibernation"] == "hibernated" && !self.has_failed && is_undisturbed;
+        }
         let is_sound = self.is_idle()
             && !self.has_failed
             && !self.has_lost_ca
@@ -70,6 +78,7 @@ impl Run {
         let replaces = matches!(
             action,
             Action::Upgrade
+                | Action::UpgradeAll
                 | Action::UpgradeGroup
                 | Action::NodeLabels
                 | Action::WorkerPorts
@@ -81,7 +90,7 @@ impl Run {
         );
         let site = self.site.lock();
         let is_sound = self.is_idle() && !self.has_failed && site.nodes_work() && !site.is_returning();
-        replaces && is_sound && site.faults == BTreeSet::from([Action::Podless])
+        replaces && is_sound && !self.removes_first() && site.faults == BTreeSet::from([Action::Podless])
     }
 
     /// Returns the servers of the nodes that run pods. An only master goes before its successor starts.
@@ -203,6 +212,10 @@ impl Run {
         if !self.is_idle() || self.cluster["status"].is_null() || site.has_inherited_nodes() {
             return None;
         }
+        // Nothing looks at a cluster that is meant to have no servers.
+        if text(&self.cluster["hibernation"]).starts_with("hibernat") {
+            return None;
+        }
         let mut expected = site.urgent_findings();
         if !site.api_works() {
             // etcd is reached through the API.
@@ -231,9 +244,11 @@ impl Run {
     /// intervened.
     pub(crate) async fn check_pause(&mut self) -> Result<()> {
         for _ in 0..20 {
-            if self.is_disturbed || !self.site.lock().is_paused {
+            if self.is_disturbed || !self.is_awake() || !self.site.lock().is_paused {
                 let mut site = self.site.lock();
-                if site.api_works() && text(&self.cluster["status"]).ends_with("COMPLETE") {
+                if site.api_works() && self.is_awake() && text(&self.cluster["status"]).ends_with("COMPLETE")
+                {
+                    site.may_sleep = false;
                     site.may_pause = false;
                     site.may_discard = false;
                 }
@@ -256,9 +271,17 @@ impl Run {
     }
 
     async fn falsehood(&self, after: Action) -> Result<Option<String>> {
+        if self.cluster["hibernation"] == "hibernated" && self.is_idle() {
+            let has_servers = !self.site.lock().cloud.resources.list("servers").is_empty();
+            // Restored members do not look at the cloud before the next request.
+            return Ok(
+                (has_servers && !self.has_failed).then(|| "a hibernated cluster has servers".to_owned())
+            );
+        }
         if self.cluster["health_status"] != "HEALTHY" || !self.is_idle() {
             return Ok(None);
         }
+        let workers = self.member.get(&format!("{CLUSTER}/nodegroups/default-worker")).await?;
         let template = self
             .member
             .get(&format!("/v1/clustertemplates/{}", text(&self.cluster["cluster_template_id"])))
@@ -304,6 +327,13 @@ impl Run {
             (
                 has_read_cloud && site.masters().any(|master| master.renewal_has_failed),
                 "a master's certificate is about to expire",
+            ),
+            (
+                is_complete
+                    && site.adoption.is_none()
+                    && matches!(after, Action::NodeLabels | Action::RestoreSnapshot | Action::HourPasses)
+                    && !site.default_workers_have_tier(&workers["node_labels"]["tier"]),
+                "a Node lacks the labels of its group",
             ),
             (has_read_cloud && site.webhook_is_changed(), "the user's webhook is still changed"),
             (

@@ -172,6 +172,7 @@ impl Run {
         text(&self.cluster["status"]).ends_with("COMPLETE")
             && self.cluster["health_status"] == "HEALTHY"
             && !self.has_finding(Code::NodesDiffer)
+            && self.is_awake()
     }
 
     /// Selects a request from the health, the status and the last `refusal`. Returns `None` if the owner
@@ -196,6 +197,7 @@ impl Run {
         let node = node_to_replace(health, reason, refusal, refusals);
         let action = match node {
             _ if says("actions/resync") => Action::Resync,
+            _ if !self.is_awake() && !reason.contains("cannot wake") => Action::Wake,
             _ if self.has_finding(Code::CaUnknown) => Action::RotateCa,
             // The health must name it, because any other remedy could lose data.
             _ if self.site.lock().has_reversible_edit() && !api_works => return Ok(None),
@@ -316,7 +318,14 @@ impl Run {
             site.may_pause = true;
             site.may_discard = true;
         }
-        self.member.send(&format!("DELETE {CLUSTER}"), &Value::Null, false).await?;
+        let deletion = format!("DELETE {CLUSTER}");
+        if self.cluster["labels"]["deletion_protection"] == "true" {
+            let status = self.member.send(&deletion, &Value::Null, false).await?.status;
+            ensure!(status == 409, "invariant 1, the deletion of a protected cluster gave {status}");
+            let (line, body) = requests::patch("/labels/deletion_protection", "false");
+            self.member.send(&line, &body, false).await?;
+        }
+        self.member.send(&deletion, &Value::Null, false).await?;
         self.await_idle().await?;
         ensure!(
             self.cluster["status"].is_null(),

@@ -231,6 +231,15 @@ fn relabel(action: Action, choice: usize) -> Option<Request> {
             ("config_drive", "true"),
             ("secrets_encryption", ""),
         ]),
+        Action::Pace => label([
+            ("max_surge", "0"),
+            ("max_surge", "2"),
+            ("max_surge", "50%"),
+            ("max_unavailable", "2"),
+            ("max_unavailable", "50%"),
+            ("upgrade_with_cluster", "true"),
+        ]),
+        Action::Protect => patch("/labels/deletion_protection", (choice < 4).to_string()),
         Action::SshRanges => patch("/labels/ssh_allowed_cidrs", ranges),
         Action::ApiRanges => patch("/labels/master_lb_allowed_cidrs", ranges),
         Action::KubeletCertificates => {
@@ -285,6 +294,12 @@ pub(crate) async fn of(
             format!("--{BROKEN}={}", choice % 2),
         ),
         Action::Upgrade => upgrade(["new", "patched"][choice % 2]),
+        Action::UpgradeAll => act(
+            "upgrade",
+            json!({"cluster_template": (["new", "patched"][choice % 2]), "all_nodegroups": true}),
+        ),
+        Action::Hibernate => act("hibernate", Value::Null),
+        Action::Wake => act("wake", Value::Null),
         Action::UpgradeToBroken => upgrade(BROKEN),
         Action::RotateCa => (format!("PATCH /v1/certificates/{}", text(&cluster["uuid"])), Value::Null),
         Action::RestoreSnapshot => return restore(member, choice, (choice == 5).then_some("b")).await,

@@ -257,23 +257,23 @@ impl Run {
         self.site.lock().has_shown_objects = self.backup.has_seen_objects;
         self.installation.restart(&mut self.member, Some(&self.backup.file)).await?;
         self.permit(self.backup.permissions);
+        self.declared.protection = None;
         self.is_disturbed = true;
         self.has_failed = true;
         Ok(())
     }
 
     async fn roll_and_grow(&mut self) -> Result<String> {
-        // No earlier request has set this value.
-        let value = 6 + self.accepted;
-        let roll = requests::of(&self.member, &self.cluster, Action::NodeLabels, value).await?;
+        let roll = requests::of(&self.member, &self.cluster, Action::WorkerFlavor, 0).await?;
         let response = self.send(Action::RollAndGrow, &roll.unwrap_or_default()).await?;
         if !response.starts_with('2') {
             return Ok(response);
         }
         {
             let mut site = self.site.lock();
-            // The first successor, and the autoscaler's node.
-            site.needed_workers = site.nodes().filter(|node| !node.is_master).count() + 2;
+            // The autoscaler's node, and the first successor.
+            let added = if self.removes_first() { 1 } else { 2 };
+            site.needed_workers = site.nodes().filter(|node| !node.is_master).count() + added;
         }
         let has_extra = self.member.get(&format!("{CLUSTER}/nodegroups/extra")).await?["name"] == "extra";
         let group = if has_extra { "extra" } else { "default-worker" };
@@ -283,6 +283,16 @@ impl Run {
             self.site.lock().needed_workers = 0;
         }
         Ok(response)
+    }
+
+    /// Whether the user has let workers go before their successors run.
+    pub(crate) fn removes_first(&self) -> bool {
+        let labels = &self.cluster["labels"];
+        labels["max_surge"] == "0" || labels["max_unavailable"].is_string()
+    }
+
+    pub(crate) fn is_awake(&self) -> bool {
+        self.cluster["hibernation"].is_null()
     }
 
     pub(crate) async fn restart_member(&mut self) -> Result<()> {
@@ -329,8 +339,18 @@ impl Run {
             self.site.lock().log(format_args!("the restore has no plan"));
             pauses = true;
         }
+        if action == Action::Hibernate && self.is_idle() && self.is_awake() {
+            self.site.lock().write_data();
+        }
         self.declared.note_request(body);
         let response = self.member.send(line, body, false).await?;
+        if response.status < 300 {
+            match action {
+                Action::Hibernate => self.site.lock().may_sleep = true,
+                Action::Protect => self.declared.protection = Some(body[0]["value"].clone()),
+                _ => {}
+            }
+        }
         ensure!(
             response.status < 500 || response.status == 503,
             "a request failed: {line} gave {}",

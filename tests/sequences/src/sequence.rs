@@ -58,7 +58,7 @@ pub(crate) enum Action {
     DeleteGroup,
     UpgradeGroup,
     NodeLabels,
-    /// The same, while a disruption budget holds the drain until an autoscaler's resize has added a node.
+    /// Another flavor, while a disruption budget holds the drain until an autoscaler's resize has added a node.
     RollAndGrow,
     /// Extra networks, security groups, and the type of server.
     WorkerPorts,
@@ -67,6 +67,8 @@ pub(crate) enum Action {
     AddOn,
     SshRanges,
     ApiRanges,
+    /// The workers that a roll may add, or may leave unavailable.
+    Pace,
     RotateTrust,
     // Those that reach the masters.
     ReplaceMaster,
@@ -79,14 +81,19 @@ pub(crate) enum Action {
     KubeletCertificates,
     BrokenOptions,
     Upgrade,
+    /// The same with the additional groups.
+    UpgradeAll,
     UpgradeToBroken,
     RotateCa,
+    Hibernate,
+    Wake,
     RestoreSnapshot,
     Undo,
     Retry,
     // Other actions of tenants and operators.
     Cancel,
     Pause,
+    Protect,
     Snapshot,
     DeleteSnapshot,
     FleetUpgrade,
@@ -227,8 +234,14 @@ impl Sequence {
         let mut below =
             |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end.max(1);
         // Faults pile up, and would otherwise leave few operations that get far.
-        let frequent =
-            [Action::EndFaults, Action::Cancel, Action::RestoreMembers, Action::Resync, Action::Upgrade];
+        let frequent = [
+            Action::EndFaults,
+            Action::Cancel,
+            Action::RestoreMembers,
+            Action::Resync,
+            Action::Upgrade,
+            Action::Wake,
+        ];
         let requests = all.iter().filter(|action| action.starts_operation());
         let weighted: Vec<Action> =
             all.iter().chain(requests).chain(&frequent).chain(&frequent).copied().collect();

@@ -6,10 +6,10 @@
  * @typedef {{uuid: string, name: string, status: string, status_reason: string | null, health_status: string | null,
  *   health_status_reason: Record<string, string>, cluster_template_id: string, master_count: number, node_count: number, project_id: string,
  *   user_id: string, api_address: string | null, coe_version: string | null, labels: Record<string, string>, created_at: string,
- *   flavor_id: string | null, master_flavor_id: string | null, findings?: HealthFinding[]}} Cluster
+ *   flavor_id: string | null, master_flavor_id: string | null, findings?: HealthFinding[], hibernation?: string}} Cluster
  * @typedef {{code: string, warning: boolean, cause: string, remedy: string, detail?: string}} HealthFinding
  * @typedef {{driver: string, coe: string} & Record<`has_${'own_nodes' | 'servers' | 'kubeconfig' | 'short_lived_credentials' | 'snapshots'}` |
- *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers' | 'take_snapshot' | 'protect' | 'delete_volumes' | 'upgrade_all_groups'}` |
+ *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers' | 'take_snapshot' | 'protect' | 'delete_volumes' | 'upgrade_all_groups' | 'hibernate' | 'wake'}` |
  *   'is_protected' | 'deletes_volumes', boolean>} Features
  * @typedef {{uuid: string, name: string | null, address: string | null, nodegroup: string | null, role: string, ready: boolean}} ClusterNode
  * @typedef {{uuid: string, name: string | null, image: string, command: string | null, status: string, memory: string | null,

@@ -98,6 +98,22 @@ export function openChangeDialog(cluster) {
 
 /**
  * @param {Cluster} cluster
+ * @param {'Hibernate' | 'Wake'} action
+ */
+export function openHibernationDialog(cluster, action) {
+  const wakes = action === 'Wake';
+  openPlanDialog({
+    title: `${action} ${cluster.name}`,
+    action,
+    fields: [h('p', {}, wakes ? 'The cluster gets new servers, at its former size.'
+      : 'All pods stop, and all servers are deleted. The cluster keeps its address, objects and persistent volumes.')],
+    build: () => ['POST', `v1/clusters/${cluster.uuid}/actions/${action.toLowerCase()}`],
+    message: `${wakes ? 'Waking' : 'Hibernating'} ${cluster.name}.`,
+  });
+}
+
+/**
+ * @param {Cluster} cluster
  * @param {string} [role] of short-lived credentials
  */
 async function downloadKubeconfig(cluster, role) {

@@ -2,9 +2,10 @@
 
 import { openCreateDialog } from './cluster-actions.js';
 import { h } from './dom.js';
+import { words } from './format.js';
 import { keepFresh } from './live.js';
 import { problemCard } from './problems.js';
-import { clusterHref, emptyState, relativeTime, statusBadge, table } from './widgets.js';
+import { badge, clusterHref, emptyState, relativeTime, statusBadge, table } from './widgets.js';
 
 /** @import { Cluster, Reader, Session } from './api.js' */
 /** @typedef {{clusters: Cluster[], hasPrevious: boolean, hasNext: boolean}} ListPage */
@@ -77,7 +78,7 @@ function view({ clusters, hasPrevious, hasNext }, query, session) {
   const rows = table(clusters, (cluster) => cluster.uuid, [
     [sortLink('Name', 'name'), (cluster) => h('a', { class: 'name', href: clusterHref(cluster.uuid) }, cluster.name || cluster.uuid), sorted('name')],
     ['Status', (cluster) => statusBadge(cluster.status)],
-    ['Health', (cluster) => statusBadge(cluster.health_status)],
+    ['Health', (cluster) => (cluster.hibernation ? badge('neutral', words(cluster.hibernation)) : statusBadge(cluster.health_status))],
     ['Masters requested', (cluster) => cluster.master_count],
     ['Workers requested', (cluster) => cluster.node_count],
     session.all_projects && ['Project', (cluster) => h('code', {}, cluster.project_id)],

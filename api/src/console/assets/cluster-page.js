@@ -2,7 +2,7 @@
 
 import { loadChoices } from './choices.js';
 import { newestInCluster } from './classic.js';
-import { kubeconfigAction, openChangeDialog, openUpgradeDialog } from './cluster-actions.js';
+import { kubeconfigAction, openChangeDialog, openHibernationDialog, openUpgradeDialog } from './cluster-actions.js';
 import { openDeleteDialog, openProtectionDialog } from './cluster-deletion.js';
 import { CONTAINERS_MAX, containerCard } from './containers.js';
 import { openConfirmDialog } from './dialog.js';
@@ -107,7 +107,8 @@ function heading({ cluster, features, groups, operations }, allowed, inProject) 
   const health = (cluster.health_status ?? 'UNKNOWN') === 'UNKNOWN' ? 'HEALTH_UNKNOWN' : cluster.health_status;
   const [kubeconfig, sized] = [kubeconfigAction(cluster, features, allowed), resizable(groups ?? [], features)];
   return h('div', { class: 'heading' },
-    h('div', { class: 'title' }, h('h1', {}, cluster.name || cluster.uuid), statusBadge(cluster.status), statusBadge(health),
+    h('div', { class: 'title' }, h('h1', {}, cluster.name || cluster.uuid), statusBadge(cluster.status),
+      cluster.hibernation ? badge('neutral', words(cluster.hibernation)) : statusBadge(health),
       features.is_protected && badge('neutral', 'Protected')),
     h('div', { class: 'buttons' },
       latest && operationButtons(latest, allowed),
@@ -115,6 +116,8 @@ function heading({ cluster, features, groups, operations }, allowed, inProject) 
       inProject['cluster:resize'] && sized.length > 0 && button('Resize', () => openResizeDialog(cluster, sized)),
       allowed['cluster:update'] && features.can_change && button('Change', () => openChangeDialog(cluster)),
       allowed['cluster:upgrade'] && features.can_upgrade && button('Upgrade', () => openUpgradeDialog(cluster, features)),
+      inProject['cluster:resize'] && features.can_hibernate && button('Hibernate', () => openHibernationDialog(cluster, 'Hibernate')),
+      inProject['cluster:resize'] && features.can_wake && button('Wake', () => openHibernationDialog(cluster, 'Wake'), { style: 'primary' }),
       allowed['cluster:update'] && features.can_protect &&
         button(features.is_protected ? 'Unprotect' : 'Protect', () => openProtectionDialog(cluster, !features.is_protected)),
       allowed['cluster:delete'] && !features.is_protected && cluster.status !== 'DELETE_IN_PROGRESS' &&

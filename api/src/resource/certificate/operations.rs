@@ -117,6 +117,10 @@ pub(super) fn signing_error(error: &certificates::Error) -> Error {
     }
 }
 
+/// Users rotate the CA to lock out a former administrator, who may have kept more than a certificate.
+const STAYS_VALID: &str = "the rotation ends the certificates of the old CA only; tokens of service accounts, etcd's \
+                           CA and the key of Secrets stay valid";
+
 /// Starts a CA rotation. The new CAs are generated and encrypted here, and sign once the cluster's owner has
 /// installed them.
 pub(super) async fn rotate(call: &Call<'_>) -> Result<WriteResult, Error> {
@@ -125,6 +129,9 @@ pub(super) async fn rotate(call: &Call<'_>) -> Result<WriteResult, Error> {
         let changed = operations::act(call, call.own_scope(), |view, details, expected_revision| {
             call.allow_cluster("certificate:rotate_ca", &details.cluster)?;
             driver::check(call, &details.cluster.driver, |driver| driver.check_ca_rotation())?;
+            if details.cluster.coe == "kubernetes" {
+                call.warn(STAYS_VALID);
+            }
             let id = details.cluster.id;
             let secrets = encrypt::authorities(call, view, id, &details.cluster.coe)?;
             let operation = OperationId::new(call.uuid());

@@ -18,7 +18,7 @@ use model::{
     version::Gate,
 };
 
-use super::{change::MAX_MASTERS, container_network, driver, nominal};
+use super::{change::MAX_MASTERS, container_network, driver, hibernation, nominal};
 use crate::{
     error::Error,
     lookup::Candidate,
@@ -102,6 +102,7 @@ pub(super) fn create(
     driver::check(call, driver, |driver| driver.check_create(subject, masters))?;
     container_network::check(call, driver, subject, None)?;
     snapshot_schedule(call, driver, &cluster.labels)?;
+    hibernation::check_schedule(call, driver, subject, masters)?;
     if let Some(ranges) = ranges(call, driver, subject) {
         ranges.check_capacity(masters.saturating_add(workers)).map_err(Error::invalid)?;
         driver::check(call, driver, |driver| match driver.own_subnet(subject) {

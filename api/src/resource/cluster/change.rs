@@ -19,7 +19,7 @@ use model::{
     template::{self, TemplateSpec},
 };
 
-use super::{NODES_MAX, admission, details::ClusterDetails, driver, rolls, versions};
+use super::{NODES_MAX, admission, details::ClusterDetails, driver, hibernation, rolls, versions};
 use crate::{error::Error, lookup, rest::call::Call};
 
 /// etcd gets slower with each member, and more than seven add no safety.
@@ -45,6 +45,22 @@ pub(crate) fn refuse_batch_size(call: &Call<'_>) -> Result<(), Error> {
     Ok(())
 }
 
+/// Fails unless the cluster is idle. It may be hibernated, but not on its way there or back.
+fn require_changeable(cluster: &Cluster) -> Result<(), Error> {
+    if let Some(refusal) = model::cluster::hibernation::refusal(cluster).filter(|_| !cluster.is_asleep()) {
+        return Err(Error::class(Class::Conflict, refusal).coded("cluster-hibernated"));
+    }
+    if !cluster.status().changeable() {
+        return Err(Error::invalid(format!(
+            "cluster {} cannot be changed while its status is {}",
+            cluster.id,
+            cluster.status().word()
+        ))
+        .coded("cluster-not-idle"));
+    }
+    Ok(())
+}
+
 /// Checks `target`, whose flavors and image are still names, and selects the nodes that it replaces.
 ///
 /// # Errors
@@ -57,14 +73,7 @@ pub(crate) async fn command(
     batch: Option<u32>,
 ) -> Result<Command, Error> {
     driver::require_maintenance(call, &cluster.driver, "change a running cluster")?;
-    if !cluster.status().changeable() {
-        return Err(Error::invalid(format!(
-            "cluster {} cannot be changed while its status is {}",
-            cluster.id,
-            cluster.status().word()
-        ))
-        .coded("cluster-not-idle"));
-    }
+    require_changeable(cluster)?;
     let groups = nodegroup::query::of_cluster(view, cluster.id)?;
     let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
     let masters = nodegroup::query::counts(&groups).masters;
@@ -91,6 +100,10 @@ pub(crate) async fn command(
         &target.spec.labels,
     )?;
     versions::relabel(cluster, &target.spec.labels)?;
+    let hours = |labels| labels::AWAKE_HOURS.given(labels);
+    if resizes_masters || hours(&cluster.wanted.labels) != hours(&target.spec.labels) {
+        hibernation::check_schedule(call, &cluster.driver, subject, target.master_count)?;
+    }
     let has_bound = groups.iter().any(|group| group.role == "worker" && group.max_node_count.is_some());
     let of_autoscaler = admission::idle_autoscaler(call, &cluster.driver, subject, has_bound);
     let mut warning = admission::joined(of_labels.into_iter().chain(of_autoscaler));
@@ -129,6 +142,7 @@ pub(crate) async fn command(
     ];
     look_up_labels(call, before, after).await?;
     if let Some(driver) = driver
+        && !cluster.is_asleep()
         && (resizes_masters || nodes.iter().any(|node| node.master))
     {
         let change = MasterChange {

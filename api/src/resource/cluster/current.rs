@@ -76,6 +76,10 @@ pub(crate) struct ClusterRow<'a> {
     health_status: Option<&'static str>,
     /// Always false, as in Magnum, whatever was requested.
     merge_labels: bool,
+    /// `hibernating`, `hibernated` or `waking`. Absent while the cluster is awake.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    hibernation: Option<&'static str>,
 }
 
 impl<'a> ClusterRow<'a> {
@@ -103,6 +107,7 @@ impl<'a> ClusterRow<'a> {
             status: cluster.status().word(),
             health_status: observed.health.map(common::health_word),
             merge_labels: false,
+            hibernation: cluster.hibernation_stage().map(model::cluster::hibernation::Stage::word),
         }
     }
 }

@@ -78,7 +78,7 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<Either<NoContent, Reply<De
     dry_run::reply(&plan).map(Either::Right)
 }
 
-/// Deletes the cluster or bay that the path names.
+/// Deletes the cluster that the path names.
 pub(super) async fn carry_out(call: &Call<'_>) -> Result<NoContent, Error> {
     let request = Request::read(call)?;
     let reading = call.read_newest().await?;

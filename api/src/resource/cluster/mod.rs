@@ -16,6 +16,7 @@ pub(crate) mod driver;
 pub(crate) mod events;
 mod filter;
 mod findings;
+pub(crate) mod hibernation;
 pub(crate) mod import;
 pub(crate) mod nominal;
 pub(crate) mod obstacles;

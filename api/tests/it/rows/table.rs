@@ -900,6 +900,14 @@ pub(super) const ROWS: &[Row] = &[
         &["maintenance::an_address_is_renewed_only_for_its_project_and_by_a_driver_that_can"],
     ),
     held(
+        "J-HIBERNATION-01",
+        &[
+            ("POST", "/v1/clusters/{cluster}/actions/hibernate"),
+            ("POST", "/v1/clusters/{cluster}/actions/wake"),
+        ],
+        &["hibernation::a_hibernated_cluster_takes_settings_and_refuses_all_that_needs_a_node"],
+    ),
+    held(
         "J-ACCESS-01",
         &[("POST", "/v1/clusters/{cluster}/credentials")],
         &["maintenance::a_credential_is_short_lived_and_audited"],

@@ -158,11 +158,14 @@ impl NodeChange<'_> {
         if nodes.is_empty() {
             return Ok(());
         }
-        let leaves_balancers = self.cluster_version().await? >= LEAVES_BALANCERS;
+        // In a hibernation, no node is left to take the workloads or their traffic.
+        let ignores_budgets = self.job.hibernates;
+        let leaves_balancers = !self.job.hibernates && self.cluster_version().await? >= LEAVES_BALANCERS;
         let request = |node: &ObservedNode| NodeDrain {
             name: node.name.clone(),
             server: survey::server(node),
             leaves_balancers,
+            ignores_budgets,
         };
         let requests: Vec<NodeDrain> = nodes.iter().map(request).collect();
         let wait = Wait::for_drain(

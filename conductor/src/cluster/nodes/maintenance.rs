@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use drivers_core::{Ending, Error, NodeEdit, ObservedNode, Snapshots};
 use model::{
+    id::SnapshotId,
     nodegroup,
     operation::{Machine, RestoreTarget},
     snapshot::{self, State, Trigger},
@@ -166,12 +167,16 @@ impl NodeChange<'_> {
         if !self.provisioner.snapshots().is_some_and(Snapshots::has_store) {
             return Ok(());
         }
+        self.await_snapshot(self.mark.operation.uuid().into(), Trigger::MasterChange).await
+    }
+
+    /// Requests a snapshot unless it exists, and waits for it.
+    pub(super) async fn await_snapshot(&mut self, id: SnapshotId, trigger: Trigger) -> Result<(), Error> {
         let shared = self.shared;
         let cluster = self.desired.id;
-        let id = self.mark.operation.uuid().into();
-        let failed =
-            |reason: String| format!("failed to take a snapshot before changing the masters: {reason}");
-        snapshots::request(shared, cluster, id, Trigger::MasterChange)
+        let occasion = if trigger == Trigger::Hibernation { "hibernating" } else { "changing the masters" };
+        let failed = |reason: String| format!("failed to take a snapshot before {occasion}: {reason}");
+        snapshots::request(shared, cluster, id, trigger)
             .await
             .map_err(|reason| Error::Broken(failed(reason)))?;
         loop {

@@ -7,10 +7,11 @@
 //! node from its stale status. The provisioner's nodes are listed a few times per batch; waiting polls only
 //! the engine.
 //!
-//! `maintenance` has the steps of changes and restores, `survey` the pure decisions, `engine` the waits for
-//! the engine, and `wait` their time limits.
+//! `maintenance` has the steps of changes and restores, `hibernation` those of hibernations and wake-ups,
+//! `survey` the pure decisions, `engine` the waits for the engine, and `wait` their time limits.
 
 mod engine;
+mod hibernation;
 mod maintenance;
 mod survey;
 mod wait;
@@ -21,7 +22,12 @@ use drivers_core::{
     DesiredCluster, Ending, Error, Mark, NodeEdit, ObservedNode, Phase, Progress, Provisioned, Provisioner,
     provision::Roll,
 };
-use model::{node::Node, operation::Machine, template::TemplateSpec};
+use model::{
+    cluster::hibernation::step::{DRAIN, JOIN, START, STOP},
+    node::Node,
+    operation::Machine,
+    template::TemplateSpec,
+};
 use tokio::time::Instant;
 
 use crate::{
@@ -50,6 +56,7 @@ const RESCHEDULING: Duration = Duration::from_secs(30);
 pub(crate) fn changes_nodes(step: &str) -> bool {
     [REMOVE_NODES, REPLACE_NODE, UPGRADE_NODES, UPDATE, UPGRADE, CHANGE_NODES, CHANGE, RESTORE]
         .contains(&step)
+        || [DRAIN, STOP, START, JOIN].contains(&step)
 }
 
 /// One attempt at a step that changes nodes.
@@ -102,6 +109,10 @@ pub(crate) async fn run(
         CHANGE_NODES => Box::pin(change.change(&job.batch)).await?,
         CHANGE => return Box::pin(change.finish_change()).await,
         RESTORE => Box::pin(change.restore()).await?,
+        DRAIN => Box::pin(change.drain_all()).await?,
+        STOP => Box::pin(change.stop()).await?,
+        START => Box::pin(change.start()).await?,
+        JOIN => Box::pin(change.join()).await?,
         _ => return change.update().await,
     }
     Ok(Effect::default())

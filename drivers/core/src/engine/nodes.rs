@@ -50,6 +50,8 @@ pub struct NodeDrain {
     pub server: String,
     /// Whether the node also leaves the load balancers of the cluster's services, once it is empty.
     pub leaves_balancers: bool,
+    /// Whether its workloads stop whatever their disruption budgets say, because the whole cluster stops.
+    pub ignores_budgets: bool,
 }
 
 /// A token with which new nodes join, in Kubernetes' two parts.

@@ -30,7 +30,7 @@ use model::{cluster::obstacle::Obstacle, id::OperationId, operation::Kind};
 
 pub use self::{
     nodes::{EarlyGrowth, Ending, NodeEdit, Nodes, Roll},
-    optional::{Condition, Credentials, Snapshots, Upkeep, Volumes},
+    optional::{Condition, Credentials, Hibernation, Snapshots, Upkeep, Volumes},
 };
 use crate::{DesiredCluster, Error, Mark, ObservedNode, Provisioned, TaggedResource, engine::JoinToken};
 
@@ -135,6 +135,11 @@ pub trait Provisioner: Send + Sync {
 
     /// Opts into [`Snapshots`].
     fn snapshots(&self) -> Option<&dyn Snapshots> {
+        None
+    }
+
+    /// Opts into [`Hibernation`].
+    fn hibernation(&self) -> Option<&dyn Hibernation> {
         None
     }
 

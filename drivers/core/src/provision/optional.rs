@@ -78,6 +78,37 @@ pub trait Snapshots: Sync {
     async fn finish_restore(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error>;
 }
 
+/// Deletes all servers of a cluster, and later gives it new ones. See [`model::cluster::hibernation`].
+#[async_trait]
+pub trait Hibernation: Sync {
+    /// Returns whether the masters have been given up, and none has served since. Timeout:
+    /// [`limit::LOOK`](crate::limit::LOOK).
+    async fn is_asleep(&self, cluster: &DesiredCluster) -> Result<bool, Error>;
+
+    /// Fails if the cluster's state could not be kept, or new nodes could not be built. It then lets the drain
+    /// pass the cluster's admission webhooks.
+    async fn prepare(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error>;
+
+    /// Deletes all servers. `snapshot` is the one that this operation has taken.
+    async fn stop(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        snapshot: Option<&Snapshot>,
+    ) -> Result<Progress<()>, Error>;
+
+    /// Builds all nodes, and is done when the first master has booted.
+    async fn start(
+        &self,
+        mark: &Mark,
+        cluster: &DesiredCluster,
+        snapshot: Option<&Snapshot>,
+    ) -> Result<Progress<()>, Error>;
+
+    /// Is done when the other nodes have booted.
+    async fn join(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error>;
+}
+
 /// Provides Cinder volumes, before the engine creates their container and until it has removed it.
 #[async_trait]
 pub trait Volumes: Sync {

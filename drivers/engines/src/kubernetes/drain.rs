@@ -1,7 +1,7 @@
 //! Drains nodes like `kubectl drain --ignore-daemonsets --force --delete-emptydir-data`.
 //!
-//! Pods go through the Eviction API, so PodDisruptionBudgets apply. One call is one round; the caller repeats
-//! it and bounds the wait.
+//! Pods go through the Eviction API, so PodDisruptionBudgets apply, unless the request says otherwise. One call
+//! is one round; the caller repeats it and bounds the wait.
 //!
 //! A pod that tolerates the cordon may get its successor on the same node, so only the pods of the first
 //! round count. They are recorded in the Node object before any is evicted, where the next owner finds them.
@@ -149,7 +149,7 @@ async fn evict_all(client: &Client, mark: &Mark, request: &NodeDrain) -> Result<
         Remaining::Volume(format!("volume {} is still attached to node {name}", shortened(volume)))
     });
     for pod in &pods {
-        let evicted = evict(client, name, pod).await?;
+        let evicted = evict(client, request, pod).await?;
         // Only the best explanation is kept.
         remaining = evicted.into_iter().chain(remaining).min();
     }
@@ -180,7 +180,8 @@ fn must_go(pod: &ListedPod) -> bool {
     !(is_daemon || is_mirror || is_finished)
 }
 
-async fn evict(client: &Client, node: &str, pod: &Pod) -> Result<Option<Remaining>, CallError> {
+async fn evict(client: &Client, request: &NodeDrain, pod: &Pod) -> Result<Option<Remaining>, CallError> {
+    let node = &request.name;
     let Pod { namespace, name, uid, .. } = pod;
     let described = format!("pod {namespace}/{name} on node {node}");
     let terminating = Remaining::Terminating(format!("{described} is still terminating"));
@@ -188,12 +189,18 @@ async fn evict(client: &Client, node: &str, pod: &Pod) -> Result<Option<Remainin
         return Ok(Some(terminating));
     }
     // A StatefulSet's pod comes back under its name on another node; the UID protects that one.
-    let eviction = json!({
-        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": namespace},
-        "deleteOptions": {"preconditions": {"uid": uid}},
-    });
-    let path = format!("/api/v1/namespaces/{}/pods/{}/eviction", encoded(namespace), encoded(name));
-    match client.bytes(Method::POST, &path, &Payload::Object(eviction)).await {
+    let options = json!({"preconditions": {"uid": uid}});
+    let path = format!("/api/v1/namespaces/{}/pods/{}", encoded(namespace), encoded(name));
+    let response = if request.ignores_budgets {
+        client.bytes(Method::DELETE, &path, &Payload::Object(options)).await
+    } else {
+        let eviction = json!({
+            "apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name, "namespace": namespace},
+            "deleteOptions": options,
+        });
+        client.bytes(Method::POST, &format!("{path}/eviction"), &Payload::Object(eviction)).await
+    };
+    match response {
         Ok(_) => Ok(Some(terminating)),
         Err(failure) if failure.is(404) => Ok(None),
         // 429 for a budget, 500 for a pod with several budgets, 409 for a race, or an admission webhook's

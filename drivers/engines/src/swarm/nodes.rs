@@ -253,7 +253,12 @@ mod tests {
         let router = Router::new().fallback(answer).with_state(Arc::clone(&swarm));
         tokio::spawn(async move { axum::serve(listener, router).await });
         let mark = |epoch| Mark { cluster: ClusterId::default(), epoch, operation: OperationId::default() };
-        let requests = [NodeDrain { name: "w".to_owned(), server: "s".to_owned(), leaves_balancers: true }];
+        let requests = [NodeDrain {
+            name: "w".to_owned(),
+            server: "s".to_owned(),
+            leaves_balancers: true,
+            ignores_budgets: false,
+        }];
 
         assert_eq!(
             drain(&manager, &mark(1), &requests).await,

@@ -73,7 +73,7 @@ pub(crate) fn of(state: &State, config: &Config, desired: &DesiredCluster) -> Sp
         rules,
         balancer: config.balancer.clone(),
         balancer_address: balancer_address(state, desired),
-        paused: state.slots.values().flat_map(paused).collect(),
+        paused: state.slots.values().flat_map(|slot| paused(state, slot)).collect(),
         server_groups: server_groups(state, config, desired),
         names,
         nodes,
@@ -110,11 +110,11 @@ fn server_groups(state: &State, config: &Config, desired: &DesiredCluster) -> BT
 }
 
 /// Returns the roles of a node that get no new resource at present.
-fn paused(slot: &Slot) -> impl Iterator<Item = Role> {
-    let has_failed = slot.has_failed();
+fn paused(state: &State, slot: &Slot) -> impl Iterator<Item = Role> {
+    let gets_nothing = slot.has_failed() || state.head.is_asleep();
     let gets_only_port = slot.overlap() == Some(Overlap::Port);
     let roles = Role::of_node(&slot.id).into_iter();
-    roles.filter(move |role| has_failed || (gets_only_port && role.kind() != Kind::Port))
+    roles.filter(move |role| gets_nothing || (gets_only_port && role.kind() != Kind::Port))
 }
 
 /// Without an operation, only the nodes that have a server, have lost one to a replacement, or belong to a queued operation are completed.

@@ -34,16 +34,15 @@ impl OpenStack {
     }
 
     /// Reads all parts of a snapshot once, so that no master is deleted for one that cannot be restored.
-    async fn verify(&self, mark: &Mark, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<(), Error> {
-        let has_begun = rows::read(cluster).await?.head.operation == mark.operation.to_string();
-        if has_begun {
-            return Ok(());
-        }
-        let prefix = store::prefix(snapshot, snapshot.attempts);
-        for part in 0..snapshot.contents.as_ref().map_or(0, |contents| contents.parts) {
-            snapshot::read(self.objects()?, cluster, &prefix, part).await?;
-        }
-        Box::pin(restorable::check(self.settings(), cluster, snapshot)).await
+    pub(super) async fn verify(&self, cluster: &DesiredCluster, snapshot: &Snapshot) -> Result<(), Error> {
+        let read = async {
+            let prefix = store::prefix(snapshot, snapshot.attempts);
+            for part in 0..snapshot.contents.as_ref().map_or(0, |contents| contents.parts) {
+                snapshot::read(self.objects()?, cluster, &prefix, part).await?;
+            }
+            Box::pin(restorable::check(self.settings(), cluster, snapshot)).await
+        };
+        with_timeout(limit::SNAPSHOT, "deliver a snapshot", read).await
     }
 }
 
@@ -71,8 +70,10 @@ impl Snapshots for OpenStack {
         cluster: &DesiredCluster,
         target: RestoreTarget<'_>,
     ) -> Result<Progress<()>, Error> {
-        with_timeout(limit::SNAPSHOT, "deliver a snapshot", self.verify(mark, cluster, target.snapshot))
-            .await?;
+        let has_begun = rows::read(cluster).await?.head.operation == mark.operation.to_string();
+        if !has_begun {
+            self.verify(cluster, target.snapshot).await?;
+        }
         Ok(self.apply(mark, cluster, Edit::Restore(target)).await?.map(drop))
     }
 

@@ -6,6 +6,7 @@
 
 pub(crate) mod capabilities;
 mod credentials;
+mod hibernation;
 mod join;
 mod maintenance;
 mod nodes;
@@ -20,8 +21,8 @@ use drivers_cloud::{
     sweep::{SWEEP_TIME, Sweep},
 };
 use drivers_core::{
-    Components, Credentials, DesiredCluster, Error, Mark, Nodes, Pending, Progress, Provisioned, Provisioner,
-    Snapshots, TaggedResource, Upkeep, limit, limit::with_timeout,
+    Components, Credentials, DesiredCluster, Error, Hibernation, Mark, Nodes, Pending, Progress, Provisioned,
+    Provisioner, Snapshots, TaggedResource, Upkeep, limit, limit::with_timeout,
 };
 use model::{
     cluster::{adoption::Stage, finding::Code, obstacle::Obstacle},
@@ -294,6 +295,10 @@ impl Provisioner for OpenStack {
     }
 
     fn snapshots(&self) -> Option<&dyn Snapshots> {
+        Some(self)
+    }
+
+    fn hibernation(&self) -> Option<&dyn Hibernation> {
         Some(self)
     }
 

@@ -20,6 +20,7 @@ use super::{
 use crate::{
     base::settings::Settings,
     records::{
+        head::Restore,
         slot::{Boot, Slot},
         state::State,
     },
@@ -82,6 +83,15 @@ const RESTORE: Exemption = Exemption {
         "!(has(request.namespace) && request.namespace != '' ? request.namespace in ['kube-system', \
          'kube-node-lease'] : request.resource.resource in ['nodes', 'csinodes', \
          'certificatesigningrequests'])",
+    ),
+};
+
+/// A hibernation stops the webhook's own pods together with all others.
+pub(crate) const HIBERNATION: Exemption = Exemption {
+    resources: Cow::Borrowed(&[Resource { group: "", name: "nodes" }, Resource { group: "", name: "pods" }]),
+    expression: Cow::Borrowed(
+        "!(request.resource.group == '' && (request.resource.resource == 'nodes' || \
+         (request.resource.resource == 'pods' && request.operation == 'DELETE')))",
     ),
 };
 
@@ -197,9 +207,11 @@ pub(crate) fn needed(settings: &Settings, state: &State) -> Option<Exemption> {
     Some(if is_alone && has_chart { exemption.and(&POD_NETWORK) } else { exemption })
 }
 
+/// Whether the cluster starts from stored data, so that no webhook's pod need have a node.
 fn is_restoring(state: &State) -> bool {
     let head = &state.head;
-    head.restore.as_ref().is_some_and(|restore| restore.is_pending || restore.operation == head.operation)
+    let is_current = |restore: &Restore| restore.is_pending || restore.operation == head.operation;
+    head.is_wake_up() || head.restore.as_ref().is_some_and(is_current)
 }
 
 fn of_booting_nodes(state: &State) -> Option<Exemption> {

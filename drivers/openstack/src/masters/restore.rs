@@ -34,7 +34,7 @@ pub(crate) async fn begin(owned: &mut OwnedCluster<'_>, target: RestoreTarget<'_
     let drops_volume = must_drop_volume(owned, first, target.zone).await?;
     let successors = define_successors(owned, &masters, target, drops_volume).await?;
     let clearance = retirement::review_restore(owned, &successors).await?;
-    if clearance.overlap.is_some() && first.overlap().is_none() {
+    if clearance.overlap.is_some() && first.overlap().is_none() && owned.state.head.sleep.is_none() {
         for (id, successor) in successors {
             let Some(machine) = successor else { continue };
             succession::restart(&mut owned.state, &id, machine, clearance.overlap, owned.now_ms)?;
@@ -58,6 +58,7 @@ pub(crate) async fn begin(owned: &mut OwnedCluster<'_>, target: RestoreTarget<'_
         is_unfinished: true,
     });
     retirement::give_up(owned, successors, clearance)?;
+    owned.state.head.begin_waking();
     if leaves_dead_zone {
         move_fallback(&mut owned.state, &first.id)?;
     }

@@ -28,8 +28,9 @@ pub(crate) async fn define(
     let recorded_image = groups::image_of(desired, group);
     let mut machine = match (to, state.newest_master()) {
         (Some(to), _) => machines::machine(session, config, &[], desired, group, &to.image_id).await?,
-        // After an unfinished upgrade, etcd's data may be newer than the group's image.
-        (None, Some(newest)) if newest.image != recorded_image => {
+        // After an unfinished upgrade, etcd's data may be newer than the group's image. A hibernated cluster
+        // has no such upgrade, but may have got a newer image.
+        (None, Some(newest)) if newest.image != recorded_image && state.head.sleep.is_none() => {
             let machine = machines::machine(session, config, &[], desired, group, &newest.image).await?;
             Machine { kube_tag: newest.kube_tag.clone(), ..machine }
         }

@@ -3,7 +3,7 @@
 use drivers_core::{Error, NodeEdit};
 use model::{operation::RestoreTarget, template::TemplateSpec};
 
-use super::workers;
+use super::{hibernation, workers};
 use crate::{
     masters::{remove, replace, replace::Half, restore},
     owner::OwnedCluster,
@@ -23,6 +23,7 @@ pub(crate) enum Edit<'a> {
         to: Option<&'a TemplateSpec>,
     },
     Restore(RestoreTarget<'a>),
+    Hibernation(hibernation::Part<'a>),
 }
 
 impl Edit<'_> {
@@ -30,7 +31,12 @@ impl Edit<'_> {
     /// the other masters again, or needs none of them. Any other edit would act on a check that has grown
     /// old.
     pub(super) fn can_wait(self) -> bool {
-        matches!(self, Self::Nodes(NodeEdit::AddSuccessors(_) | NodeEdit::Surge(..)) | Self::Restore(_))
+        matches!(
+            self,
+            Self::Nodes(NodeEdit::AddSuccessors(_) | NodeEdit::Surge(..))
+                | Self::Restore(_)
+                | Self::Hibernation(hibernation::Part::Start(_))
+        )
     }
 }
 
@@ -54,6 +60,7 @@ pub(crate) async fn apply(owned: &mut OwnedCluster<'_>, edit: Edit<'_>) -> Resul
             Ok(false)
         }
         Edit::Restore(target) => of_restore(owned, target).await,
+        Edit::Hibernation(part) => Box::pin(hibernation::apply(owned, part)).await,
     }
 }
 

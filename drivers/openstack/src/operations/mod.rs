@@ -7,6 +7,7 @@
 pub(crate) mod delete;
 pub(crate) mod early;
 pub(crate) mod edit;
+pub(crate) mod hibernation;
 pub(crate) mod relabel;
 pub(crate) mod restored;
 pub(crate) mod room;
@@ -94,6 +95,10 @@ pub(crate) async fn run(
     exempt_booting_nodes(&owned).await;
     let poll_after = pass_if_due(&mut owned, purpose).await?;
 
+    // The cluster is awake with its first master, whatever becomes of the other nodes.
+    if matches!(edit, Edit::Hibernation(hibernation::Part::Start(_))) && owned.state.head.sleep.is_none() {
+        return Ok(Progress::Done(owned.state));
+    }
     match verdict::of(&owned.state) {
         Verdict::Failed(reason) => fail(&mut owned, reason).await,
         Verdict::Done if !is_incomplete => Box::pin(complete(owned)).await,

@@ -135,6 +135,10 @@ impl<'a> Request<'a> {
     /// Fails during an unfinished upgrade, because successors get the image of their group, which would undo
     /// a part of it.
     fn check_upgrade(&self) -> Result<Upgrade, Error> {
+        // The masters' slots keep their earlier image until the cluster wakes.
+        if self.state.head.is_asleep() {
+            return Ok(Upgrade::Complete);
+        }
         let mut upgraded = Vec::new();
         for group in self.after.groups.iter().filter(|group| group.is_default) {
             upgraded

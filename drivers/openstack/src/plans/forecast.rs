@@ -31,7 +31,15 @@ pub(crate) fn servers(
     snapshot: Option<&Snapshot>,
     state: &State,
 ) -> Result<Vec<ServerChange>, Error> {
-    let restored = match snapshot {
+    if operation.kind() == Kind::ClusterHibernate {
+        let deletion = |slot: &Slot| ServerChange {
+            group: slot.machine.group.clone(),
+            old: Some(server_of(slot)),
+            new: None,
+        };
+        return Ok(state.slots.values().filter(|slot| slot.server.is_some()).map(deletion).collect());
+    }
+    let restored = match snapshot.filter(|_| operation.kind() == Kind::ClusterRestore) {
         Some(snapshot) => Some(KnownNodes::in_snapshot(snapshot)?),
         None => None,
     };
@@ -69,6 +77,9 @@ impl<'a> Forecast<'a> {
     fn leaves(&self, slot: &Slot) -> bool {
         if let Some(restored) = &self.restored {
             return slot.is_master() || restored.lacks(slot);
+        }
+        if self.operation.kind() == Kind::ClusterWake {
+            return slot.is_master() && !slot.has_booted();
         }
         let is_upgraded = self.operation.kind() == Kind::ClusterUpgrade && slot.machine.image == self.image;
         slot.is_among(&self.named) && !is_upgraded
@@ -174,6 +185,14 @@ impl<'a> Forecast<'a> {
                 // It stays with its volume, which a restore has moved out of the label's zone.
                 new.zone = Some(zone.to_owned());
             }
+            if let Some(slot) =
+                old.filter(|slot| self.state.head.is_asleep() && self.state.is_permanent(slot))
+            {
+                // It has kept its address and its volume for etcd.
+                new.has_floating_ip = false;
+                new.volumes = slot.machine.node.boot_volume.iter().map(|volume| volume.size_gb).collect();
+            }
+            let old = old.filter(|_| !self.state.head.is_asleep());
             changes.push(ServerChange { group: group.name.clone(), old: old.map(server_of), new: Some(new) });
         }
         for slot in leaving.into_iter().skip(missing) {

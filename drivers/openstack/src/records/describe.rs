@@ -69,6 +69,11 @@ fn api_address(state: &State) -> Option<String> {
     Some(format!("https://{host}:{port}"))
 }
 
+/// The masters of a hibernated cluster are no nodes.
+fn shown(state: &State) -> impl Iterator<Item = &Slot> {
+    state.slots.values().filter(|_| !state.head.is_asleep())
+}
+
 /// A node counts as ready here once it has booted. Kubernetes tells whether it still is.
 pub(crate) fn nodes(state: &State) -> Vec<ObservedNode> {
     let node = |slot: &Slot| ObservedNode {
@@ -83,14 +88,14 @@ pub(crate) fn nodes(state: &State) -> Vec<ObservedNode> {
         ..ObservedNode::default()
     };
     let mut nodes: Vec<_> =
-        state.slots.values().filter(|slot| !slot.is_hidden()).map(Slot::serving).map(node).collect();
+        shown(state).filter(|slot| !slot.is_hidden()).map(Slot::serving).map(node).collect();
     nodes.sort_by(|left, right| left.name.cmp(&right.name));
     nodes
 }
 
 pub(crate) fn inventory(state: &State) -> Inventory {
     let steps = state.boot_steps();
-    let nodes = state.slots.values().map(|slot| progress(slot, steps.get(&slot.id)));
+    let nodes = shown(state).map(|slot| progress(slot, steps.get(&slot.id)));
     let mut problems = state.head.problems.clone();
     problems.extend(state.head.kept.iter().map(|kept| kept.sentence.clone()));
     let failed_boot = state.head.failed_boot.clone().map(|failed| FailedBoot {

@@ -106,6 +106,20 @@ pub(crate) struct Head {
     /// The start of the last errand for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_objects_ms: Option<u64>,
+    /// Set from the moment in which a hibernation gives up the masters until a new one has booted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sleep: Option<Sleep>,
+    /// The last operation that has started new masters after a hibernation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub woken_by: Option<String>,
+}
+
+/// The stage of a cluster that has no working master because of a hibernation.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Sleep {
+    /// Its masters keep their slots, and get no resources.
+    Asleep,
+    Waking,
 }
 
 /// The stage of the request for a new floating IP of the API.
@@ -121,6 +135,23 @@ impl Head {
     pub(crate) fn expect_change(&mut self) {
         self.findings.retain(|part, _| LASTING.contains(&part.as_str()));
         self.upkeep = Some(Upkeep::default());
+    }
+
+    pub(crate) fn is_asleep(&self) -> bool {
+        self.sleep == Some(Sleep::Asleep)
+    }
+
+    /// Lets the current operation build the masters of a hibernated cluster.
+    pub(crate) fn begin_waking(&mut self) {
+        if self.sleep.is_some() {
+            self.sleep = Some(Sleep::Waking);
+            self.woken_by = Some(self.operation.clone());
+        }
+    }
+
+    /// Whether the current operation wakes the cluster.
+    pub(crate) fn is_wake_up(&self) -> bool {
+        self.woken_by.as_ref() == Some(&self.operation)
     }
 
     /// Sets or clears an entry of the cluster's health.

@@ -33,7 +33,7 @@ impl State {
         head.settled_ms = pending.is_empty().then_some(now_ms);
         head.pending = summary(pending.iter().map(ToString::to_string), ", ");
         self.record_resources(report, now_ms);
-        if pending.is_empty() {
+        if pending.is_empty() && !self.head.is_asleep() {
             self.fail_blocked_nodes(report);
         }
     }

@@ -115,6 +115,7 @@ impl State {
             slot.predecessors = Vec::new();
             slot.former = None;
             self.head.initialized = true;
+            self.head.sleep = None;
             if let Some(restore) = &mut self.head.restore {
                 restore.is_pending = false;
             }

@@ -79,7 +79,7 @@ pub(crate) async fn repair_in_operation(owned: &mut OwnedCluster<'_>) -> Result<
     audit::require_current(owned).await?;
     // Without a configuration, a pass deletes everything.
     owned.state.require_config()?;
-    if !owned.state.head.initialized {
+    if !owned.state.head.initialized || owned.state.head.is_asleep() {
         return Ok(());
     }
     let inspection = inspect(owned, false).await?;
@@ -101,6 +101,9 @@ async fn inspect(owned: &OwnedCluster<'_>, is_idle: bool) -> Result<Inspection, 
 }
 
 async fn make_round(owned: &mut OwnedCluster<'_>) -> Result<Vec<String>, Error> {
+    if owned.state.head.is_asleep() {
+        return Ok(Vec::new());
+    }
     let Some(config) = &mut owned.state.config else { return Ok(Vec::new()) };
     access::follow_ranges(config, owned.settings, owned.desired, None)?;
     if let Some(origin) = &mut owned.state.head.origin {

@@ -66,6 +66,13 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         owned.state.change(owned.now_ms, &[Change::Forget(serial)])?;
         notes.push(format!("the {name} is at none of the cluster's ports, and stays yours"));
     }
+    let has_master_servers = servers.keys().any(|id| id.group == MASTERS);
+    let stays_asleep = owned.state.head.sleep.is_some() && !has_master_servers;
+    let has_woken = has_master_servers && owned.desired.is_hibernated;
+    if has_woken {
+        owned.state.head.sleep = None;
+        notes.push("the cluster is awake".to_owned());
+    }
     let mut resync = Resync {
         desired: owned.desired.clone(),
         owned,
@@ -74,16 +81,18 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         changed: BTreeSet::new(),
         notes,
     };
-    for (id, server) in &servers {
-        resync.adopt(id, server).await?;
+    // A hibernated cluster wakes at its recorded size, not at that of its servers.
+    if !stays_asleep {
+        for (id, server) in &servers {
+            resync.adopt(id, server).await?;
+        }
+        resync.forget(&gone);
+        resync.infer_masters(has_master_servers);
     }
-    resync.forget(&gone);
-    let has_master_servers = servers.keys().any(|id| id.group == MASTERS);
-    resync.infer_masters(has_master_servers);
     for resource in &unused {
         resync.notes.push(format!("no node uses the {resource}, which will be deleted"));
     }
-    resync.finish().await
+    Ok(Findings { has_woken, ..resync.finish().await? })
 }
 
 fn unexplained(sentence: &str) -> Error {
@@ -402,6 +411,6 @@ impl Resync<'_> {
         state.head.expect_change();
         state.synchronize();
         let rows = owner.changes(&state.encode()?);
-        Ok(Findings { epoch, rows, groups, image, notes: self.notes })
+        Ok(Findings { epoch, rows, groups, image, notes: self.notes, has_woken: false })
     }
 }

@@ -181,10 +181,15 @@ async fn a_setting_replaces_exactly_the_nodes_that_boot_with_it() {
     assert!(both.contains("two changes"), "{both}");
 
     world.change(|after| label(after, "kubelet_options", "--v=7")).await.unwrap();
-    world
-        .change(|after| drop(after.groups[2].node_labels.insert("tier".to_owned(), "web".to_owned())))
-        .await
-        .unwrap();
+    let relabel = |after: &mut DesiredCluster| {
+        drop(after.groups[2].node_labels.insert("tier".to_owned(), "web".to_owned()))
+    };
+    assert_eq!(world.affected(relabel), "", "node labels change in place");
+    let with_flavor = |after: &mut DesiredCluster| {
+        relabel(after);
+        after.groups[2].flavor_id = Some("large".to_owned());
+    };
+    world.change(with_flavor).await.unwrap();
     assert!(
         world.scripts.last().is_some_and(
             |script| script.contains("tier=web") && script.contains(r#"{"name":"v","value":"7"}"#)

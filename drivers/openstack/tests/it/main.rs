@@ -446,6 +446,29 @@ async fn a_deletion_names_the_persistent_volumes_that_it_keeps() {
 }
 
 #[tokio::test]
+async fn a_deletion_on_request_takes_only_its_own_volumes_that_nothing_uses() {
+    let mut world = World::new(1, 0).await;
+    world.create().await.unwrap();
+    let own = world.desired.id.to_string();
+    for (name, cluster, status) in
+        [("free", &*own, "available"), ("moved", &own, "in-use"), ("other", "another", "available")]
+    {
+        let metadata = json!({"cinder.csi.openstack.org/cluster": cluster});
+        let volume = json!({"name": name, "status": status, "size": 1, "metadata": metadata});
+        world.backend.cloud(|cloud| cloud.resources.add("volumes", volume));
+    }
+    let listed = world.driver.dependents(&world.desired).await.unwrap().volumes;
+    assert_eq!(
+        std::collections::BTreeSet::from_iter(listed.iter().map(|volume| &*volume.name)),
+        ["free", "moved"].into()
+    );
+    world.delete().await;
+    world.run(async |driver, _, desired| driver.delete_persistent_volumes(desired).await).await.unwrap();
+    let left = world.list("volumes");
+    assert_eq!(Vec::from_iter(left.iter().map(|volume| &volume["name"])), ["moved", "other"]);
+}
+
+#[tokio::test]
 async fn nodes_get_the_proxy_of_the_template_to_which_they_are_upgraded() {
     let mut world = World::new(1, 1).await;
     world.desired.template.https_proxy = Some("http://old.example:3128".to_owned());

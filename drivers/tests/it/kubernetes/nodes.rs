@@ -52,7 +52,12 @@ fn terminating(fake: &FakeKubernetes) -> Vec<String> {
 }
 
 fn request() -> [NodeDrain; 1] {
-    [NodeDrain { name: "n1".to_owned(), server: "server image".to_owned(), leaves_balancers: true }]
+    [NodeDrain {
+        name: "n1".to_owned(),
+        server: "server image".to_owned(),
+        leaves_balancers: true,
+        ignores_budgets: false,
+    }]
 }
 
 async fn n1(engine: &Arc<dyn Engine>) -> EngineNode {

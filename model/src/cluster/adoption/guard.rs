@@ -31,6 +31,7 @@ pub(crate) fn admit(context: &Context<'_>, command: &Command) -> Result<(), Abor
         Command::ClusterRotate(command) => (command.id, Need::Whole),
         Command::ClusterChange(command) => (command.id, Need::Whole),
         Command::ClusterRestore(command) => (command.id, Need::Whole),
+        Command::ClusterHibernation(command) => (command.id, Need::Whole),
         Command::ClusterDelete(command) => (command.id, Need::Deletion),
         Command::OperationRetry(command) => {
             let Some(old) = operation::query::by_id(context.tables, command.operation)? else {

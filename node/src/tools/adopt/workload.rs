@@ -164,6 +164,7 @@ impl Workload {
             name: (*name).to_owned(),
             server: String::new(),
             leaves_balancers: true,
+            ignores_budgets: false,
         };
         let nodes = Vec::from_iter(names.iter().map(request));
         let progress = with_timeout(limit::CHANGE, "drain the nodes", drain(&self.0, &mark, &nodes)).await?;

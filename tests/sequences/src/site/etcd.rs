@@ -13,6 +13,8 @@ use testkit::backend::{
 
 use super::{Site, nodes::Guest, text};
 
+/// The user's data.
+const DATA: &str = "/api/v1/namespaces/default/configmaps/data";
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 pub(super) const NO_SPACE: &str = "etcdserver: mvcc: database space exceeded";
 
@@ -90,6 +92,21 @@ impl Site {
         Some(())
     }
 
+    /// The user writes something that no earlier snapshot has.
+    pub(crate) fn write_data(&mut self) {
+        if self.api_works() && !self.etcd.is_full() {
+            self.kubernetes.set(DATA, json!({"data": {"snapshots": self.etcd.snapshots.len().to_string()}}));
+        }
+    }
+
+    fn is_current(&self, snapshot: Option<&(Kubernetes, String)>) -> bool {
+        snapshot.is_some_and(|(stored, _)| stored.get(DATA)["data"] == self.kubernetes.get(DATA)["data"])
+    }
+
+    pub(super) fn has_current_snapshot(&self) -> bool {
+        self.is_current(self.etcd.snapshots.last())
+    }
+
     /// The member stays in the list.
     pub(super) fn lose_etcd_data(&mut self, address: &str) {
         self.etcd.members.entry(address.to_owned()).and_modify(|member| *member = Default::default());
@@ -160,7 +177,8 @@ impl Site {
                 return Err("the only master has lost its etcd data".to_owned());
             }
             "snapshot" => {
-                if !self.may_discard {
+                let is_current = self.is_current(snapshot.and_then(|index| self.etcd.snapshots.get(index)));
+                if !(self.may_discard || (self.may_sleep && is_current)) {
                     self.violate(format!("invariant 1, a snapshot was restored unasked: {}", guest.name));
                 }
                 (self.kubernetes, self.etcd.minor) = snapshot

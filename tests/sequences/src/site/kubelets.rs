@@ -57,6 +57,13 @@ impl Site {
         }
     }
 
+    /// Whether the Nodes of `default-worker` have this value of the label `tier`.
+    pub(crate) fn default_workers_have_tier(&self, tier: &Value) -> bool {
+        self.kubernetes.list("/api/v1/nodes").iter().map(|node| &node["metadata"]["labels"]).all(|labels| {
+            labels["magnum.openstack.org/nodegroup"] != "default-worker" || labels["tier"] == *tier
+        })
+    }
+
     /// The user reboots the servers whose Nodes were deleted. Returns whether there were any.
     pub(crate) fn reboot_unregistered(&mut self) -> bool {
         let mut rebooted = Vec::new();

@@ -60,6 +60,10 @@ pub(crate) struct Site {
     pub may_pause: bool,
     /// Whether the user has asked for the cluster's data to be replaced or deleted.
     pub may_discard: bool,
+    /// Whether the user has asked for a hibernation, which may exchange etcd's data for a current snapshot.
+    pub may_sleep: bool,
+    /// The times that a hibernation has stopped the API.
+    sleeps: usize,
     /// Whether the product has stopped the API, and it has not returned.
     pub is_paused: bool,
     /// The first violation of an invariant.
@@ -145,6 +149,8 @@ impl SharedSite {
             faults: BTreeSet::new(),
             may_pause: false,
             may_discard: false,
+            may_sleep: false,
+            sleeps: 0,
             is_paused: false,
             violation: None,
             protected,
@@ -198,10 +204,11 @@ impl Site {
         let [api, quorum, data, member] = [0, 1, 2, 3].map(|part| before[part] && !after[part]);
         self.log(format_args!("  {call}"));
         self.is_paused |= api;
-        if data && !self.may_discard {
+        self.sleeps += usize::from(self.may_sleep && (api || quorum || data));
+        if data && !self.may_discard && !(self.may_sleep && self.has_current_snapshot()) {
             self.violate(format!("invariant 1, etcd's data was destroyed: {call}"));
         }
-        if (api || quorum) && !self.may_pause {
+        if (api || quorum) && !self.may_pause && !self.may_sleep {
             self.violate(format!(
                 "invariant 1, {}: {call}",
                 if quorum { "etcd lost its quorum" } else { "the API was cut off" }
@@ -253,10 +260,10 @@ impl Site {
     }
 
     /// Returns the last bundle of CAs that a rotation has given a node, and then the progress of an adoption
-    /// with the resources that lack their mark.
+    /// with the hibernations and the resources that lack their mark.
     pub(crate) fn milestones(&self) -> (String, String) {
         let moves = self.adoption.as_ref().map(|adoption| adoption.moves);
-        (self.last_cas.clone(), format!("{moves:?} {:?}", self.unmarked_resources()))
+        (self.last_cas.clone(), format!("{moves:?} {} {:?}", self.sleeps, self.unmarked_resources()))
     }
 
     pub(crate) fn nodes_work(&self) -> bool {
