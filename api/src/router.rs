@@ -142,6 +142,7 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Post "/v1/clusters/{cluster}/actions/restore", NONE, Json, cluster::actions::restore),
     line!(Post "/v1/clusters/{cluster}/actions/hibernate", NONE, Json, cluster::hibernation::hibernate),
     line!(Post "/v1/clusters/{cluster}/actions/wake", NONE, Json, cluster::hibernation::wake),
+    line!(Post "/v1/clusters/{cluster}/actions/rotate-keys", NONE, Json, cluster::keys::rotate),
     line!(Post "/v1/clusters/{cluster}/actions/resync", NONE, Json, cluster::resync::resync),
     line!(Post "/v1/clusters/{cluster}/actions/renew-address", NONE, Json, cluster::address::renew),
     line!(Get "/v1/clusters/{cluster}/kubeconfig", &["role"], Json, certificate::kubeconfig::show),

@@ -46,6 +46,9 @@ pub const ROLL_OPTIONS: u32 = 23;
 /// The cluster version from which a cluster can [hibernate](crate::cluster::hibernation).
 pub const HIBERNATION: u32 = 23;
 
+/// The cluster version from which a rotation can replace all keys.
+pub const KEY_ROTATION: u32 = 23;
+
 /// The cluster version from which a restore can name a zone.
 pub const RESTORE_ZONES: u32 = 23;
 
@@ -229,6 +232,7 @@ pub fn needed(command: &Command) -> u32 {
         Command::ClusterChange(command) if command.target.spec.label_version > 0 => {
             command.target.spec.label_version
         }
+        Command::ClusterRotate(command) if command.all_keys.is_some() => KEY_ROTATION,
         Command::ClusterHibernation(_) => HIBERNATION,
         Command::ClusterProtect(_) => DELETION_OPTIONS,
         Command::ClusterDelete(command) if command.deletes_volumes => DELETION_OPTIONS,

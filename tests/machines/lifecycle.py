@@ -1,4 +1,4 @@
-"""Deletion protection, an upgrade without spare quota, and hibernation, on lived-in clusters of the driver `openstack`."""
+"""Deletion protection, an upgrade without spare quota, hibernation and new keys, on lived-in clusters of the driver `openstack`."""
 
 import os
 import subprocess
@@ -8,6 +8,7 @@ from contextlib import contextmanager
 
 from keystoneauth1.exceptions import Conflict
 
+import keys
 import lived_in
 import members
 from cloud import MEMBERS, Cluster, Json, Tenant, etcd_members, eventually, log, run
@@ -166,6 +167,14 @@ def sleep_and_wake(cluster: Cluster) -> None:
     log(f"{cluster.name}: seconds with a kill of the owner in each: {times}")
 
 
+def rotate_three() -> None:
+    """A new master then joins the others."""
+    with Availability(office):
+        keys.rotate(office)
+    office.change("cluster", "resize", office.name, "3", "--nodegroup", "default-master", "--nodes-to-remove", "master-000001")
+    assert len(eventually("etcd", lambda: etcd_members(office))) == 3
+
+
 def hibernate_three() -> None:
     sleep_and_wake(office)
 
@@ -186,11 +195,18 @@ def delete_office() -> None:
     assert not demo.api.block_storage.find_volume("office-data")
 
 
-def hibernate_one() -> None:
+def create_studio() -> None:
     studio.create(demo.template("studio", "kubernetes", "--labels", f"{lived_in.LABELS},etcd_volume_size=1"), "--node-count", "1")
     studio.configure()
     lived_in.deploy(studio)
     lived_in.assert_works(studio)
+
+
+def rotate_one() -> None:
+    keys.restore_earlier(studio, keys.rotate(studio))
+
+
+def hibernate_one() -> None:
     sleep_and_wake(studio)
 
 
@@ -229,8 +245,11 @@ STEPS = [
     protected,
     relabel_in_place,
     upgrade_at_full_quota,
+    rotate_three,
     hibernate_three,
     delete_office,
+    create_studio,
+    rotate_one,
     hibernate_one,
     follow_schedule,
     expire_asleep,

@@ -5,7 +5,7 @@ use model::{
     cluster::{Status, adoption::Need, protection},
     driver::{Capabilities, Subject},
     nodegroup, template,
-    version::{DELETION_OPTIONS, HIBERNATION, ROLL_OPTIONS},
+    version::{DELETION_OPTIONS, HIBERNATION, KEY_ROTATION, ROLL_OPTIONS},
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -40,6 +40,7 @@ pub(crate) struct Features {
     can_run_containers: bool,
     can_hibernate: bool,
     can_wake: bool,
+    can_rotate_keys: bool,
     /// Whether a deletion would be refused because of the label `deletion_protection`.
     is_protected: bool,
     can_protect: bool,
@@ -95,6 +96,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
             && cluster_version >= HIBERNATION
             && hibernation::has_storage(call, &cluster.driver, subject, masters),
         can_wake: is_whole && !is_awake,
+        can_rotate_keys: is_maintained && is_whole && is_awake && cluster_version >= KEY_ROTATION,
         can_run_containers: !is_kubernetes && is_running,
         driver: cluster.driver,
         coe: cluster.coe,

@@ -29,8 +29,9 @@ const SUBJECT_TOKEN: HeaderName = HeaderName::from_static("x-subject-token");
 const PASSWORD_MAX: usize = 4096;
 
 /// The policy rules behind the console's buttons.
-const ACTIONS: &str = "certificate:create cluster:create cluster:delete cluster:resize cluster:restore \
-                       cluster:update cluster:upgrade
+const ACTIONS: &str =
+    "certificate:create certificate:rotate_ca cluster:create cluster:delete cluster:resize \
+                       cluster:restore cluster:update cluster:upgrade
     clustertemplate:create clustertemplate:delete clustertemplate:update container:create container:delete \
                        container:execute container:logs
     container:pause container:reboot container:start container:stop container:unpause container:update \

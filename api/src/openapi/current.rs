@@ -82,6 +82,10 @@ pub(super) const LINES: &[Line] = &[
     ),
     plain("POST /v1/clusters/{cluster}/actions/wake", "Gives a hibernated cluster new servers."),
     plain(
+        "POST /v1/clusters/{cluster}/actions/rotate-keys",
+        "Replaces a cluster's CAs, the key of its service accounts and that of its Secrets.",
+    ),
+    plain(
         "POST /v1/clusters/{cluster}/actions/resync",
         "Brings the cluster's records in line with the cloud, without touching a node.",
     ),

@@ -27,6 +27,7 @@ mod images;
 mod import;
 mod join;
 mod keypairs;
+mod keys;
 mod keystone;
 mod lookups;
 mod maintenance;

@@ -46,7 +46,8 @@ pub(crate) enum Access {
         /// The certificate request
         csr: PathBuf,
     },
-    /// Replace a cluster's CA, which revokes all kubeconfigs and certificates
+    /// Replace a cluster's CA, which revokes all kubeconfigs and certificates. Tokens of service accounts stay
+    /// valid
     RotateCa {
         /// The cluster's name or UUID
         cluster: String,

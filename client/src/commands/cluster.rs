@@ -90,6 +90,9 @@ pub(crate) enum Cluster {
     Hibernate(Action),
     /// Give a hibernated cluster new servers, at its former size
     Wake(Action),
+    /// Replace the CAs, the key of service accounts and that of Secrets. All kubeconfigs and tokens end, and
+    /// workloads are restarted
+    RotateKeys(Action),
     /// Delete a cluster, with its containers and snapshots
     #[command(visible_alias = "rm")]
     Delete(Delete),
@@ -307,6 +310,7 @@ impl Cluster {
             }
             Self::Hibernate(action) => action.run(client, "hibernate"),
             Self::Wake(action) => action.run(client, "wake"),
+            Self::RotateKeys(action) => action.run(client, "rotate-keys"),
             Self::Delete(delete) => delete.run(client),
             Self::Wait { target, timeout } => {
                 let cluster = client.cluster_or_deleted(&target.cluster)?;

@@ -91,6 +91,9 @@ async fn provision(
             let kept = DesiredCluster { authorities: desired.authorities.in_use(), ..desired.clone() };
             Ok(Effect::from(credentials()?.rotate(mark, &kept, job.credentials).await?))
         }
+        Kind::ClusterRotate if job.rotates_all_keys => {
+            Ok(Effect::from(credentials()?.rotate_all_keys(mark, desired).await?))
+        }
         Kind::ClusterRotate => Ok(Effect::from(credentials()?.rotate(mark, desired, job.credentials).await?)),
         other => Err(Error::Refused(format!("{} has no such step", other.word()))),
     }

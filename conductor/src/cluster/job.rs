@@ -42,6 +42,8 @@ pub(crate) struct Job {
     pub(super) restore_zone: Option<String>,
     /// Whether a deletion includes the persistent volumes.
     pub(super) deletes_volumes: bool,
+    /// Whether a CA rotation includes all other keys.
+    pub(super) rotates_all_keys: bool,
     /// The generation of a rotation's credentials.
     pub(super) credentials: u64,
     /// The requester's token and the trustee's password, for creating a trust.
@@ -110,6 +112,7 @@ impl Job {
             snapshot,
             restore_zone: operation.restore_zone,
             deletes_volumes: operation.deletes_volumes,
+            rotates_all_keys: operation.all_keys.is_some(),
             credentials: operation.credentials,
             trustor: operation.trustor,
             may_defer_trust: trusts && model::meta::cluster_version(view)? >= model::version::DEFERRED_TRUSTS,

@@ -203,6 +203,7 @@ async fn a_rotation_is_followed_phase_by_phase() {
         expected_revision: 0,
         operation,
         secrets: Some(secrets),
+        all_keys: None,
     }))
     .await;
     bay.shown(&rig, "the old one while both are trusted", |access| is_of(access, &old, &[&old, &new])).await;
@@ -239,6 +240,7 @@ async fn each_ca_expiry_is_reported_once_across_a_crash() {
             expected_revision: 0,
             operation,
             secrets,
+            all_keys: None,
         }))
         .await;
         let (told, left) = warnings(&rig, &bay).await;

@@ -175,6 +175,7 @@ await_token_webhook() {
 boot() {
     begin_boot
     install_keys
+    accept_other_keys
     [ -e "$folder/joined" ] || finish_interrupted_join
     if [ ! -e "$folder/joined" ]; then
         start_containerd

@@ -150,6 +150,7 @@ pub const JOINED: Scripts = Scripts {
         POD_CHECK,
         JOINED_NODE,
         include_str!("joined-master.sh"),
+        include_str!("joined-keys.sh"),
         include_str!("joined-keepalived.sh"),
         include_str!("joined-resume.sh"),
         include_str!("joined-roles.sh"),
@@ -168,6 +169,8 @@ pub const REHEARSAL: &[&str] =
 pub const ROTATION_TRUST: &str = include_str!("rotation-trust.sh");
 /// Those of the switch to the new CA.
 pub const ROTATION_SWITCH: &str = include_str!("rotation-switch.sh");
+/// The functions for the stages of a rotation of all keys.
+pub const ROTATION_KEYS: &str = concat!(include_str!("joined-keys.sh"), include_str!("rotation-keys.sh"));
 /// The functions that precede the steps of an errand for a running master.
 pub const ERRAND: &str = include_str!("errand.sh");
 

@@ -199,6 +199,8 @@ declare! {
     MAINTENANCE_WINDOW = "maintenance_window", Hours, OpenStack, Live;
     /// The cluster hibernates outside these hours, and wakes for them.
     AWAKE_HOURS = "awake_hours", Schedule, OpenStack, Live, since: 23;
+    /// Any text, such as a date. A request that gives it another value rotates all keys, and stores the value when that has succeeded.
+    KEY_ROTATION = "key_rotation", Line, OpenStack, Live, reserved: 23;
     /// Refuses the cluster's deletion. It can be changed with every driver and in every status, and takes effect at once.
     DELETION_PROTECTION = "deletion_protection", Boolean, All, Live, is_always_checked: true, if_ignored: Accept, reserved: 23;
     /// Deletes the volumes of Cinder CSI with the cluster, whatever their reclaim policy is.

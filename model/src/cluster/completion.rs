@@ -3,7 +3,9 @@
 
 use crate::{
     Change,
-    cluster::{Cluster, Status, change, create::set_status, hibernation, query, resize, rollback, upgrade},
+    cluster::{
+        Cluster, Status, change, create::set_status, hibernation, query, resize, rollback, rotate, upgrade,
+    },
     cluster_secrets, container,
     context::Context,
     event::EventDraft,
@@ -110,10 +112,7 @@ fn set_final_status(
         match operation.kind() {
             Kind::ClusterUpgrade => cluster = upgrade::commit(context, cluster, operation)?,
             Kind::ClusterChange => change::commit(context, &mut cluster, operation)?,
-            Kind::ClusterRotate => {
-                cluster.credentials = operation.credentials;
-                cluster_secrets::apply::activate_cas(context, cluster.id)?;
-            }
+            Kind::ClusterRotate => rotate::commit(context, &mut cluster, operation)?,
             Kind::ClusterCredentials => {
                 cluster.credentials = operation.credentials;
                 // The nodes act as this user now, so the rules that only the creator passes must apply to

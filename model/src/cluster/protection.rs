@@ -6,12 +6,11 @@
 
 use crate::{
     Change,
-    cluster::{Cluster, ClusterSpec, Status, own_labels, update::visible},
+    cluster::{Cluster, ClusterSpec, Status, single_label, update::visible},
     command::ClusterProtect,
     context::{Abort, CommandResult, Context, check_revision, done_to, refuse},
     defaults,
     event::EventDraft,
-    nodegroup::{self, NodeGroup},
     outcome::Class,
     record,
     tables::Fault,
@@ -91,19 +90,8 @@ pub(super) fn set(
     cluster: &mut Cluster,
     value: Option<&String>,
 ) -> Result<(), Fault> {
-    let spec = &mut cluster.wanted;
-    if !context.is_open(Gate::DeletionProtection) || spec.labels.get(LABEL) == value {
+    if !context.is_open(Gate::DeletionProtection) {
         return Ok(());
     }
-    let mut edited = spec.shown_labels().into_owned();
-    edited.remove(LABEL);
-    edited.extend(value.map(|value| (LABEL.to_owned(), value.clone())));
-    own_labels::edit(&mut spec.labels, &mut spec.own_labels, &edited);
-    for group in nodegroup::query::of_cluster(context.tables, cluster.id)? {
-        if group.is_default {
-            let relabelled = NodeGroup { labels: spec.labels.clone(), ..group.clone() };
-            nodegroup::apply::store(context, &group, relabelled);
-        }
-    }
-    Ok(())
+    single_label::set(context, cluster, LABEL, value)
 }

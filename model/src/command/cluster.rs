@@ -238,6 +238,9 @@ pub struct ClusterRotate {
     /// The encrypted new CAs; `None` from a member without an encryption key.
     #[prost(message, optional, tag = "70")]
     pub secrets: Option<Secrets>,
+    /// Set if the cluster's other keys are replaced too.
+    #[prost(message, optional, tag = "280")]
+    pub all_keys: Option<crate::cluster::rotate::AllKeys>,
 }
 
 /// Rotate a cluster's credentials, keeping its CAs.

@@ -186,6 +186,9 @@ pub struct Operation {
     /// For an upgrade of the default groups: the additional groups that follow them.
     #[prost(message, repeated, tag = "281")]
     pub further_groups: Vec<NodeGroupId>,
+    /// For a CA rotation: set if the cluster's other keys are replaced too.
+    #[prost(message, optional, tag = "282")]
+    pub all_keys: Option<crate::cluster::rotate::AllKeys>,
 }
 
 /// The state to which a restore brings a cluster.

@@ -37,6 +37,7 @@ fn rotate(operation: u128, secrets: Option<Secrets>) -> Command {
         expected_revision: 0,
         operation: id(operation),
         secrets,
+        all_keys: None,
     })
 }
 

@@ -99,6 +99,7 @@ fn reencryption_of_stale_secrets_is_refused() {
             expected_revision: 0,
             operation: id(50),
             secrets,
+            all_keys: None,
         }));
         world.end(id(50), epoch, State::Succeeded).unwrap();
     });

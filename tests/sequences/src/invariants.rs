@@ -33,6 +33,7 @@ impl Run {
     /// Whether nothing is wrong that this action's operation needs.
     pub(crate) fn must_succeed(&self, action: Action) -> bool {
         let site = self.site.lock();
+        let rotates = matches!(action, Action::RotateCa | Action::RotateKeys);
         let is_irrelevant = |fault: &Action| match fault {
             Action::DnsDown | Action::ProxyDown | Action::Webhook | Action::RefuseDeletions => true,
             Action::BlockTraffic | Action::ZoneFull => false,
@@ -48,7 +49,7 @@ impl Run {
                 !matches!(action, Action::WorkerFlavor | Action::MasterFlavor | Action::RollAndGrow)
                     && site.nodes().count() > site.masters().count()
             }
-            _ => action == Action::RotateCa || (action.changes_only_workers() && OF_MASTERS.contains(fault)),
+            _ => rotates || (action.changes_only_workers() && OF_MASTERS.contains(fault)),
         };
         if action == Action::Wake {
             let is_undisturbed = !self.is_disturbed && !site.is_damaged() && site.faults.is_empty();
@@ -63,7 +64,7 @@ impl Run {
             && Some(site.nodes().count() as u64) == self.shown_size();
         let has_balancer = action.changes_only_workers() || site.balancer_is_sound();
         // The API accepts this while no owner responds, and the owner then refuses it.
-        let is_impossible = action == Action::RotateCa && site.has_inherited_nodes();
+        let is_impossible = rotates && site.has_inherited_nodes();
         is_sound
             && !is_impossible
             && site.is_controlled()
@@ -131,6 +132,17 @@ impl Run {
         ensure!(
             operation["state"] != "FAILED" || !is_bare,
             "invariant 3, a failure has no cause: {kind}: {reason}"
+        );
+        Ok(())
+    }
+
+    /// Invariant 3, for a rotation of all keys.
+    pub(crate) async fn check_keys_ended(&self, old: &BTreeSet<String>) -> Result<()> {
+        let operation = requests::last_operation(&self.member).await?;
+        let has_rotated = operation["kind"] == "cluster.rotate" && operation["state"] == "SUCCEEDED";
+        ensure!(
+            !has_rotated || self.site.lock().valid_keys().is_disjoint(old),
+            "invariant 3, a key has outlasted its rotation"
         );
         Ok(())
     }

@@ -302,6 +302,8 @@ pub(crate) async fn of(
         Action::Wake => act("wake", Value::Null),
         Action::UpgradeToBroken => upgrade(BROKEN),
         Action::RotateCa => (format!("PATCH /v1/certificates/{}", text(&cluster["uuid"])), Value::Null),
+        Action::RotateKeys if choice == 5 => patch("/labels/key_rotation", cluster["updated_at"].to_string()),
+        Action::RotateKeys => act("rotate-keys", Value::Null),
         Action::RestoreSnapshot => return restore(member, choice, (choice == 5).then_some("b")).await,
         // The first snapshot stays, as the last remedy. Every backup of the members knows it.
         Action::DeleteSnapshot => {

@@ -151,6 +151,7 @@ impl Run {
         let must_keep_nodes = self.must_keep_nodes(step.action);
         let accepted = self.accepted;
         let stall = self.possible_stall();
+        let old_keys = (step.action == Action::RotateKeys).then(|| self.site.lock().valid_keys());
         let response = self.act(step.action, step.choice).await?;
         let protected = self.protected_nodes();
         if let Some(seconds) = step.interrupt_s {
@@ -164,6 +165,9 @@ impl Run {
                 self.check_stall(stall)?;
             }
             self.check_operation(must_succeed && self.accepted > accepted).await?;
+            if let Some(old_keys) = old_keys.filter(|_| self.accepted > accepted) {
+                self.check_keys_ended(&old_keys).await?;
+            }
             if must_keep_nodes {
                 self.check_nodes_kept(&protected)?;
             }

@@ -85,6 +85,7 @@ pub(crate) enum Action {
     UpgradeAll,
     UpgradeToBroken,
     RotateCa,
+    RotateKeys,
     Hibernate,
     Wake,
     RestoreSnapshot,

@@ -9,7 +9,7 @@
  *   flavor_id: string | null, master_flavor_id: string | null, findings?: HealthFinding[], hibernation?: string}} Cluster
  * @typedef {{code: string, warning: boolean, cause: string, remedy: string, detail?: string}} HealthFinding
  * @typedef {{driver: string, coe: string} & Record<`has_${'own_nodes' | 'servers' | 'kubeconfig' | 'short_lived_credentials' | 'snapshots'}` |
- *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers' | 'take_snapshot' | 'protect' | 'delete_volumes' | 'upgrade_all_groups' | 'hibernate' | 'wake'}` |
+ *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers' | 'take_snapshot' | 'protect' | 'delete_volumes' | 'upgrade_all_groups' | 'hibernate' | 'wake' | 'rotate_keys'}` |
  *   'is_protected' | 'deletes_volumes', boolean>} Features
  * @typedef {{uuid: string, name: string | null, address: string | null, nodegroup: string | null, role: string, ready: boolean}} ClusterNode
  * @typedef {{uuid: string, name: string | null, image: string, command: string | null, status: string, memory: string | null,

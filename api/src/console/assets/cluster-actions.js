@@ -96,6 +96,17 @@ export function openChangeDialog(cluster) {
   });
 }
 
+/** @param {Cluster} cluster */
+export function openKeyRotationDialog(cluster) {
+  openPlanDialog({
+    title: `Rotate all keys of ${cluster.name}`,
+    action: 'Rotate keys',
+    fields: [h('p', {}, 'Everyone needs a new kubeconfig afterwards, and every token of a service account ends. Pods get new tokens, and workloads are restarted.')],
+    build: () => ['POST', `v1/clusters/${cluster.uuid}/actions/rotate-keys`],
+    message: `Rotating the keys of ${cluster.name}.`,
+  });
+}
+
 /**
  * @param {Cluster} cluster
  * @param {'Hibernate' | 'Wake'} action

@@ -2,7 +2,7 @@
 
 import { loadChoices } from './choices.js';
 import { newestInCluster } from './classic.js';
-import { kubeconfigAction, openChangeDialog, openHibernationDialog, openUpgradeDialog } from './cluster-actions.js';
+import { kubeconfigAction, openChangeDialog, openHibernationDialog, openKeyRotationDialog, openUpgradeDialog } from './cluster-actions.js';
 import { openDeleteDialog, openProtectionDialog } from './cluster-deletion.js';
 import { CONTAINERS_MAX, containerCard } from './containers.js';
 import { openConfirmDialog } from './dialog.js';
@@ -118,6 +118,7 @@ function heading({ cluster, features, groups, operations }, allowed, inProject) 
       allowed['cluster:upgrade'] && features.can_upgrade && button('Upgrade', () => openUpgradeDialog(cluster, features)),
       inProject['cluster:resize'] && features.can_hibernate && button('Hibernate', () => openHibernationDialog(cluster, 'Hibernate')),
       inProject['cluster:resize'] && features.can_wake && button('Wake', () => openHibernationDialog(cluster, 'Wake'), { style: 'primary' }),
+      inProject['certificate:rotate_ca'] && features.can_rotate_keys && button('Rotate keys', () => openKeyRotationDialog(cluster)),
       allowed['cluster:update'] && features.can_protect &&
         button(features.is_protected ? 'Unprotect' : 'Protect', () => openProtectionDialog(cluster, !features.is_protected)),
       allowed['cluster:delete'] && !features.is_protected && cluster.status !== 'DELETE_IN_PROGRESS' &&

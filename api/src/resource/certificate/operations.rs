@@ -130,7 +130,10 @@ pub(super) async fn rotate(call: &Call<'_>) -> Result<WriteResult, Error> {
             call.allow_cluster("certificate:rotate_ca", &details.cluster)?;
             driver::check(call, &details.cluster.driver, |driver| driver.check_ca_rotation())?;
             if details.cluster.coe == "kubernetes" {
-                call.warn(STAYS_VALID);
+                let can_end_them = driver::maintains_clusters(call, &details.cluster.driver);
+                let remedy =
+                    if can_end_them { "; `jeroboam cluster rotate-keys` replaces them too" } else { "" };
+                call.warn(&format!("{STAYS_VALID}{remedy}"));
             }
             let id = details.cluster.id;
             let secrets = encrypt::authorities(call, view, id, &details.cluster.coe)?;
@@ -140,6 +143,7 @@ pub(super) async fn rotate(call: &Call<'_>) -> Result<WriteResult, Error> {
                 expected_revision,
                 operation,
                 secrets: Some(secrets),
+                all_keys: None,
             }))
         });
         match changed.await {

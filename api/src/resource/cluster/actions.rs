@@ -371,6 +371,10 @@ pub(crate) async fn upgrade(call: &Call<'_>) -> Result<AcceptedOrPlanned, Error>
             driver::require_maintenance(call, &cluster.driver, "upgrade all node groups in one operation")?;
         }
         let spec = rolls::upgraded(cluster, from, to);
+        if spec.labels.get(cluster::rotate::LABEL) != cluster.wanted.labels.get(cluster::rotate::LABEL) {
+            warnings
+                .push("an upgrade rotates no keys, although it changes the label key_rotation".to_owned());
+        }
         let mut further = Vec::new();
         if only.is_none() {
             let additional = AdditionalGroups::select(&spec, &details.groups, asks_for_all);

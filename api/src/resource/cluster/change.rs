@@ -45,9 +45,11 @@ pub(crate) fn refuse_batch_size(call: &Call<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Fails unless the cluster is idle. It may be hibernated, but not on its way there or back.
-fn require_changeable(cluster: &Cluster) -> Result<(), Error> {
-    if let Some(refusal) = model::cluster::hibernation::refusal(cluster).filter(|_| !cluster.is_asleep()) {
+/// Fails unless the cluster is idle. For a change of settings it may be hibernated, but not on its way there or
+/// back.
+fn require_changeable(cluster: &Cluster, resizes_masters: bool) -> Result<(), Error> {
+    let is_only_stored = cluster.is_asleep() && !resizes_masters;
+    if let Some(refusal) = model::cluster::hibernation::refusal(cluster).filter(|_| !is_only_stored) {
         return Err(Error::class(Class::Conflict, refusal).coded("cluster-hibernated"));
     }
     if !cluster.status().changeable() {
@@ -73,11 +75,11 @@ pub(crate) async fn command(
     batch: Option<u32>,
 ) -> Result<Command, Error> {
     driver::require_maintenance(call, &cluster.driver, "change a running cluster")?;
-    require_changeable(cluster)?;
     let groups = nodegroup::query::of_cluster(view, cluster.id)?;
     let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
     let masters = nodegroup::query::counts(&groups).masters;
     let resizes_masters = target.master_count != masters;
+    require_changeable(cluster, resizes_masters)?;
     if resizes_masters && (target.master_count.is_multiple_of(2) || target.master_count > MAX_MASTERS) {
         return Err(Error::invalid(format!("the number of masters must be odd, and at most {MAX_MASTERS}")));
     }

@@ -279,7 +279,7 @@ fn read_target(
 }
 
 /// Whether a target differs from its cluster in more than the labels.
-fn has_other_fields(target: &Target, details: &ClusterDetails) -> bool {
+pub(super) fn has_other_fields(target: &Target, details: &ClusterDetails) -> bool {
     let wanted = &details.cluster.wanted;
     target.spec.flavor_id != wanted.flavor_id
         || target.spec.master_flavor_id != wanted.master_flavor_id

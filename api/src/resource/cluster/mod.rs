@@ -18,6 +18,7 @@ mod filter;
 mod findings;
 pub(crate) mod hibernation;
 pub(crate) mod import;
+pub(crate) mod keys;
 pub(crate) mod nominal;
 pub(crate) mod obstacles;
 pub(crate) mod operations;

@@ -22,7 +22,7 @@ use super::{
     details::ClusterDetails,
     driver,
     filter::ListFilter,
-    nominal, obstacles,
+    keys, nominal, obstacles,
     plan::Preview,
     privileged, trust, versions,
 };
@@ -395,6 +395,9 @@ async fn update_command(
         ));
     }
     if let Some(target) = target {
+        if let Some(rotation) = keys::of_label(call, view, details, &target)? {
+            return Ok(rotation);
+        }
         if target.master_count != details.counts.masters {
             call.allow_cluster("cluster:resize", cluster)?;
         }

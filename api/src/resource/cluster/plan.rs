@@ -35,7 +35,8 @@ pub(crate) struct Preview {
 pub(crate) struct PlanResponse {
     servers: Vec<PlannedServer>,
     quota: Quota,
-    /// Whether the cluster's API stops for some minutes, because its only master or all masters are replaced.
+    /// Whether the cluster's API stops for some minutes, because its only master restarts or all masters are
+    /// replaced.
     api_pause: bool,
 }
 
@@ -123,7 +124,8 @@ impl Preview {
         let replaces_master = servers
             .iter()
             .any(|change| change.group == DEFAULT_MASTER && change.old.is_some() && change.new.is_some());
-        let api_pause = is_restore || (replaces_master && self.masters == 1);
+        let restarts_masters = replaces_master || operation.all_keys.is_some();
+        let api_pause = is_restore || (restarts_masters && self.masters == 1);
         Ok(Some(PlanResponse { servers: servers.into_iter().map(planned).collect(), quota, api_pause }))
     }
 }

@@ -29,6 +29,7 @@ fn rule(kind: Kind, workload: Option<WorkloadKind>) -> Cow<'static, str> {
         Kind::ClusterCredentials => Cow::Borrowed("credential:rotate"),
         // No user requests the original healing; a cluster label triggers it.
         Kind::ClusterHeal | Kind::ClusterChange => Cow::Borrowed("cluster:update"),
+        Kind::ClusterHibernate | Kind::ClusterWake => Cow::Borrowed("cluster:resize"),
         Kind::ContainerHeal => Cow::Borrowed("container:start"),
         kind => Cow::Owned(kind.word().replace("workload.", &format!("{noun}.")).replace('.', ":")),
     }

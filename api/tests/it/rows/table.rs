@@ -908,6 +908,11 @@ pub(super) const ROWS: &[Row] = &[
         &["hibernation::a_hibernated_cluster_takes_settings_and_refuses_all_that_needs_a_node"],
     ),
     held(
+        "J-KEYS-01",
+        &[("POST", "/v1/clusters/{cluster}/actions/rotate-keys")],
+        &["keys::an_action_or_a_new_value_of_the_label_rotates_all_keys"],
+    ),
+    held(
         "J-ACCESS-01",
         &[("POST", "/v1/clusters/{cluster}/credentials")],
         &["maintenance::a_credential_is_short_lived_and_audited"],

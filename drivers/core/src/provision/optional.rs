@@ -28,6 +28,11 @@ pub trait Credentials: Sync {
         credentials: u64,
     ) -> Result<Progress<()>, Error>;
 
+    /// Like [`Self::rotate`], and also replaces the keys of etcd, of service accounts and of Secrets.
+    async fn rotate_all_keys(&self, _mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        Err(cluster.unsupported("rotate all keys"))
+    }
+
     /// Returns a token of the driver's own user, if that user is to be the trustor of the cluster's next
     /// trust. Such a trust cannot act as the requester, so this is the provisioner's only use of that user's
     /// token.

@@ -8,7 +8,7 @@ use drivers_core::Error;
 use super::file::NodeFile;
 use crate::{
     definitions::kubelet_tls,
-    records::{slot::Slot, token::TOKEN_LIFETIME},
+    records::{key_sets::KeySet, slot::Slot, token::TOKEN_LIFETIME},
 };
 
 /// Returns the files with which a node gets its certificates: the CA's key for a master, and a short-lived
@@ -41,4 +41,12 @@ pub(crate) fn of_kubelet(signer: &CertificateAuthority, slot: &Slot, now_ms: u64
     let issued = signer.issue_server(&request).map_err(|error| Error::Refused(error.to_string()))?;
     let text = format!("{}\n{}", issued.certificate_pem.trim_end(), issued.key.pem());
     Ok(NodeFile::new(kubelet_tls::FILE, text))
+}
+
+/// Returns the files with which a master accepts a set beside its own.
+pub(crate) fn of_set(set: &KeySet) -> Vec<NodeFile> {
+    let file = |suffix: &str, text: &str| NodeFile::new(&format!("{}.{suffix}", set.name), text);
+    let mut files = vec![file("etcd.key", &set.etcd_key), file("accounts.key", &set.accounts_key)];
+    files.extend(set.etcd_certificate.iter().map(|certificate| file("etcd.crt", certificate)));
+    files
 }

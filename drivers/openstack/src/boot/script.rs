@@ -10,18 +10,13 @@ use infrastructure::Addresses;
 
 use super::{file::NodeFile, keepalived, kubeadm::Configuration, node_certificates};
 use crate::{
-    base::{errors::require, settings::Settings},
+    base::settings::Settings,
     definitions::{
         api_server::{self, AUDIT_POLICY},
         control_plane, inherited,
     },
     kubernetes::trust,
-    records::{
-        config::Config,
-        keys::{self, ETCD_KEY},
-        slot::Slot,
-        state::State,
-    },
+    records::{config::Config, key_sets::KeySets, keys, slot::Slot, state::State},
 };
 
 /// The facts about its image that a node has reported.
@@ -56,7 +51,7 @@ pub(crate) async fn render(
         files.push(NodeFile::new("inherited", inherited::take_files(&mut keys, slot.is_master())));
     }
     if slot.is_master() {
-        files.extend(master_files(state, &kubeadm, &keys, &endpoint)?);
+        files.extend(master_files(state, &kubeadm, keys, &endpoint)?);
         if let Some(policy) = api_server::audit_policy(&config.api_server) {
             files.push(NodeFile::new(AUDIT_POLICY, inherited_policy.unwrap_or(policy)));
         }
@@ -162,13 +157,18 @@ fn api_host<'a>(config: &'a Config, addresses: &'a Addresses) -> &'a str {
 fn master_files(
     state: &State,
     kubeadm: &Configuration<'_>,
-    keys: &BTreeMap<String, String>,
+    mut keys: BTreeMap<String, String>,
     endpoint: &Addresses,
 ) -> Result<Vec<NodeFile>, Error> {
     let Configuration { config, slot, version, .. } = *kubeadm;
+    let sets = KeySets::take(&mut keys)?;
     let mut files = Vec::from_iter(keys.iter().map(|(name, key)| NodeFile::new(name, key)));
-    let etcd_key = require(keys.get(ETCD_KEY))?;
-    if let Some(encryption) = control_plane::encryption_file(&slot.machine, &config.options, etcd_key) {
+    let accepted = Vec::from_iter(sets.accepted().map(|set| set.name.as_str()));
+    if !accepted.is_empty() {
+        files.push(NodeFile::new("accepted", accepted.join(" ")));
+        files.extend(sets.accepted().flat_map(node_certificates::of_set));
+    }
+    if let Some(encryption) = control_plane::encryption_file(&slot.machine, &config.options, &sets) {
         files.push(NodeFile::new("encryption.yaml", encryption));
     }
     files.push(NodeFile::new("addons", config.addon_manifest(version)));

@@ -1,23 +1,26 @@
 //! Each master's own settings: the encryption of Secrets, profiling, the check of kubelets, and further names
 //! of the API.
 //!
-//! Every master that boots can *read* encrypted Secrets, whatever the labels say, and the key follows from a
-//! secret that never changes. So no restore of a snapshot or of the members makes them unreadable. A master
-//! *writes* them only if all others are known to read them.
+//! Every master that boots can *read* encrypted Secrets, whatever the labels say, and with the keys of all
+//! [sets](crate::records::key_sets). So no restore of a snapshot makes them unreadable. A master *writes* them
+//! only if all others are known to read them.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use drivers_cloud::kubeadm::Options;
 use drivers_core::{DesiredCluster, Error};
 use labels::{API_SERVER_CERT_SANS, KUBEAPI_OPTIONS, SECRETS_ENCRYPTION};
 use model::version::VERSIONED_SPECS;
-use serde_json::json;
+use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::{
     kubelet_tls::{self, Level},
     safe_default::{ENCRYPTION, NO_PROFILING},
 };
-use crate::records::slot::{ControlPlane, Machine};
+use crate::records::{
+    key_sets::{KeySet, KeySets},
+    slot::{ControlPlane, Machine},
+};
 
 /// With this flag, the user manages the encryption.
 const PROVIDER_FLAG: &str = "encryption-provider-config";
@@ -55,14 +58,19 @@ pub(crate) fn check_provider(
     )))
 }
 
-/// Returns the API server's `EncryptionConfiguration`. The key's name and derivation are a stored format.
-pub(crate) fn encryption_file(machine: &Machine, options: &Options, etcd_key: &str) -> Option<String> {
+/// Returns a set's key for Secrets, as the API server reads it. Its derivation is a stored format.
+pub(crate) fn secrets_key(set: &KeySet) -> Value {
+    let key = Sha256::new_with_prefix("jeroboam secrets\0").chain_update(&set.etcd_key).finalize();
+    json!({"name": set.name, "secret": STANDARD.encode(key)})
+}
+
+/// Returns the API server's `EncryptionConfiguration`. `drivers/boot/src/rotation-keys.sh` edits its text.
+pub(crate) fn encryption_file(machine: &Machine, options: &Options, sets: &KeySets) -> Option<String> {
     if has_own_provider(&options.api_server) {
         return None;
     }
-    let key = Sha256::new_with_prefix("jeroboam secrets\0").chain_update(etcd_key).finalize();
     let plain = json!({"identity": {}});
-    let encrypted = json!({"secretbox": {"keys": [{"name": "jeroboam-1", "secret": STANDARD.encode(key)}]}});
+    let encrypted = json!({"secretbox": {"keys": Vec::from_iter(sets.all().map(secrets_key))}});
     // The first one writes.
     let providers = if machine.encrypts() { [encrypted, plain] } else { [plain, encrypted] };
     let resources = json!([{"resources": ["secrets"], "providers": providers}]);

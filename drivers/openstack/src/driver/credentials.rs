@@ -14,7 +14,7 @@ use crate::{
     operations,
     owner::{OwnedCluster, audit, commits::Owner},
     records::rows,
-    rotation,
+    rotation::{self, Extent},
 };
 impl OpenStack {
     /// A rotation would strand the nodes that the records lack. Without a sign of those, it does not wait for
@@ -71,7 +71,12 @@ impl Credentials for OpenStack {
         _credentials: u64,
     ) -> Result<Progress<()>, Error> {
         Box::pin(self.prepare_rotation(mark, cluster)).await?;
-        Box::pin(rotation::advance(self.settings(), mark, cluster)).await
+        Box::pin(rotation::advance(self.settings(), mark, cluster, Extent::Ca)).await
+    }
+
+    async fn rotate_all_keys(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
+        Box::pin(self.prepare_rotation(mark, cluster)).await?;
+        Box::pin(rotation::advance(self.settings(), mark, cluster, Extent::AllKeys)).await
     }
 
     async fn trustor(

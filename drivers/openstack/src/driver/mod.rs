@@ -228,6 +228,7 @@ impl Provisioner for OpenStack {
         // A deletion is the last chance to name what earlier operations have left.
         let kept = state.head.kept.iter().filter(|kept| is_deleted || kept.operation == own);
         let mut parts = vec![summary(kept.map(|kept| kept.sentence.clone()), "; ")];
+        parts.extend(restarts::abandoned(&state, &own));
         if state.head.operation == own {
             parts.push(summary(state.head.undeletable.iter().cloned(), "; "));
         }

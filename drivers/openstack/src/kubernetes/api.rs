@@ -21,16 +21,19 @@ use serde_json::{Value, json};
 use super::objects::{Node, Secret, Version};
 use crate::{
     base::{errors::require, settings::Settings},
-    records::{
-        describe,
-        keys::{self, ETCD_CERTIFICATE, ETCD_KEY},
-        slot::Slot,
-        state::State,
-    },
+    records::{describe, key_sets::KeySet, keys, slot::Slot, state::State},
 };
 
 /// The lifetime of the owner's certificates.
 const LIFETIME: Duration = Duration::from_secs(3600);
+
+/// The client keeps only the text of rustls's error. All CAs of one cluster have the same name, so another one
+/// shows as a bad signature.
+pub(crate) fn is_of_unknown_ca(error: &Error) -> bool {
+    const CAUSES: [&str; 2] = ["certificate: BadSignature", "certificate: UnknownIssuer"];
+    let text = error.to_string();
+    CAUSES.iter().any(|cause| text.contains(cause))
+}
 
 pub(crate) struct Api<'a> {
     pub desired: &'a DesiredCluster,
@@ -59,11 +62,12 @@ impl<'a> Api<'a> {
 
     /// Whether the API responds, but with the certificate of a CA that the records lack.
     pub(crate) async fn has_unknown_ca(&self) -> bool {
-        // The client keeps only the text of rustls's error. All CAs of one cluster have the same name, so another
-        // one shows as a bad signature.
-        const CAUSES: [&str; 2] = ["certificate: BadSignature", "certificate: UnknownIssuer"];
-        let error = self.check_readiness().await.err().map(|error| error.to_string());
-        error.is_some_and(|text| CAUSES.iter().any(|cause| text.contains(cause)))
+        self.check_readiness().await.is_err_and(|error| is_of_unknown_ca(&error))
+    }
+
+    /// Whether a master's etcd responds, but with the certificate of a CA that the records lack.
+    pub(crate) async fn has_unknown_etcd_ca(&self, master: &str) -> bool {
+        self.etcd_status(master).await.is_err_and(|error| is_of_unknown_ca(&error))
     }
 
     /// Returns the version of an API server.
@@ -114,17 +118,20 @@ impl<'a> Api<'a> {
     /// Masters derive the certificate of etcd's CA from its key and this name (`derive_ca` in
     /// `drivers/boot/src/kubeadm-master.sh`).
     async fn etcd_access(&self) -> Result<Access, Error> {
-        let keys = keys::read(self.desired).await?;
+        let sets = keys::sets(self.desired).await?;
         let now_ms = self.desired.ledger.store()?.wall_ms();
         let failed = |error: certificates::Error| {
             Error::Refused(format!("cannot sign a certificate for etcd: {error}"))
         };
-        let key = keys.get(ETCD_KEY).map_or("", String::as_str);
-        let authority = match keys.get(ETCD_CERTIFICATE) {
-            Some(certificate) => CertificateAuthority::from_pem(certificate, key),
-            None => CertificateAuthority::with_key("etcd-ca", key, now_ms),
+        let authority_of = |set: &KeySet| match &set.etcd_certificate {
+            Some(certificate) => CertificateAuthority::from_pem(certificate, &set.etcd_key),
+            None => CertificateAuthority::with_key("etcd-ca", &set.etcd_key, now_ms),
         };
-        let authority = authority.map_err(failed)?;
+        let authority = authority_of(&sets.current).map_err(failed)?;
+        let mut trusted = vec![authority.certificate_pem().to_owned()];
+        for set in sets.accepted() {
+            trusted.push(authority_of(set).map_err(failed)?.certificate_pem().to_owned());
+        }
         let client = certificates::Client {
             name: "jeroboam".to_owned(),
             organization: "jeroboam".to_owned(),
@@ -134,7 +141,7 @@ impl<'a> Api<'a> {
         let issued = authority.issue_client(&client).map_err(failed)?;
         let identity =
             Identity::Certificate { key: issued.key.pem().to_owned(), certificate: issued.certificate_pem };
-        Ok(Access { authority: Some(authority.certificate_pem().to_owned()), identity })
+        Ok(Access { authority: Some(trusted.join("\n")), identity })
     }
 
     /// Starts a snapshot on the first of `masters` that responds.

@@ -13,4 +13,5 @@ pub(crate) mod node_labels;
 pub(crate) mod objects;
 pub(crate) mod restarts;
 mod root_ca;
+pub(crate) mod secrets;
 pub(crate) mod trust;

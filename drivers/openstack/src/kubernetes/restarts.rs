@@ -1,5 +1,5 @@
 //! Restarts the pods of `kube-system` and of the add-ons, because most programs read the cluster's CA only
-//! when they start.
+//! when they start. A rotation of all keys includes the tenant's workloads.
 //!
 //! Each Deployment, DaemonSet and StatefulSet gets the operation's ID as an annotation of its pod template,
 //! so a repeated call changes nothing, and its controller replaces the pods at its own pace. The owner waits
@@ -7,13 +7,13 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use drivers_core::{Error, limit};
-use drivers_engines::kubernetes::client::Payload;
+use drivers_core::{Error, limit, untrusted::select::Fields};
+use drivers_engines::kubernetes::{client::Payload, list::list_all};
 use http::Method;
 use input::percent::encoded;
 use model::cluster_secrets::Purpose;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{api::Api, root_ca};
 use crate::{
@@ -30,6 +30,8 @@ const MAX_PAGES: usize = 50;
 const MAX_WORKLOADS: usize = PAGE_SIZE * MAX_PAGES;
 /// Kubernetes' limit for the name of an object.
 const MAX_NAME_BYTES: usize = 253;
+/// The most workloads of the tenant whose restart one pass begins.
+const STARTS_PER_PASS: usize = 5;
 pub(crate) const POLL: Duration = Duration::from_secs(2);
 
 #[derive(Default, Deserialize)]
@@ -53,6 +55,8 @@ struct Workload {
 struct Identity {
     name: String,
     #[serde(default)]
+    namespace: String,
+    #[serde(default)]
     generation: u64,
 }
 
@@ -67,6 +71,13 @@ struct Spec {
 #[serde(default)]
 struct Template {
     metadata: Metadata,
+    spec: PodSpec,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PodSpec {
+    automount_service_account_token: Option<bool>,
 }
 
 #[derive(Default, Deserialize)]
@@ -161,6 +172,53 @@ async fn list(api: &Api<'_>, path: &str) -> Result<Vec<Workload>, Error> {
     Err(Error::Refused(format!("{path} has more than {MAX_WORKLOADS} objects, or overlong names")))
 }
 
+/// Returns the patch that restarts a workload's pods.
+fn restart_by(operation: &str) -> Payload {
+    let annotations = Annotations { operation: operation.to_owned() };
+    Payload::Merge(json!({"spec": {"template": {"metadata": {"annotations": annotations}}}}))
+}
+
+/// Annotates some more of the workloads outside the `system` namespaces, and returns those that are not done.
+async fn pass_of_tenant(
+    api: &Api<'_>,
+    system: &[&str],
+    restarts: &mut Restarts,
+    now_ms: u64,
+) -> Result<Vec<Unfinished>, Error> {
+    const FIELDS: Fields = Fields::new(&[
+        &["metadata", "name", "namespace", "generation", "annotations", "jeroboam.restart"],
+        &["spec", "replicas", "template", "automountServiceAccountToken"],
+        &["status", "observedGeneration", "updatedReplicas", "availableReplicas"],
+        &["desiredNumberScheduled", "updatedNumberScheduled", "numberAvailable"],
+    ]);
+    let read_ca = |object: &Value| {
+        let workload = Workload::deserialize(object).ok()?;
+        let has_ca = workload.spec.template.spec.automount_service_account_token != Some(false);
+        (has_ca && !system.contains(&workload.metadata.namespace.as_str())).then_some(workload)
+    };
+    let mut started = 0;
+    let mut unfinished = Vec::new();
+    for kind in KINDS {
+        for workload in list_all(&api.client, &format!("/apis/apps/v1/{kind}?"), FIELDS, read_ca).await? {
+            let Identity { namespace, name, .. } = &workload.metadata;
+            let is_patched = workload.restarted_by() == restarts.operation;
+            if !is_patched && started < STARTS_PER_PASS {
+                let path =
+                    format!("/apis/apps/v1/namespaces/{}/{kind}/{}", encoded(namespace), encoded(name));
+                api.send(Method::PATCH, &path, &restart_by(&restarts.operation)).await?;
+                started += 1;
+                restarts.progress_ms = now_ms;
+            }
+            // One that has no pods now must not end the wait before its turn.
+            let pods = workload.remaining(is_patched).max(u64::from(!is_patched));
+            if pods > 0 {
+                unfinished.push(Unfinished { name: format!("{namespace:.63}/{name:.253}"), pods });
+            }
+        }
+    }
+    Ok(unfinished)
+}
+
 /// Annotates the workloads that lack the annotation, and returns those that are not done, each with its
 /// remaining pods. A namespace that lacks `ca` counts as one pod.
 async fn pass(
@@ -170,8 +228,7 @@ async fn pass(
     ca: Option<&str>,
 ) -> Result<Vec<Unfinished>, Error> {
     let operation = restarts.operation.as_str();
-    let annotations = Annotations { operation: operation.to_owned() };
-    let patch = Payload::Merge(json!({"spec": {"template": {"metadata": {"annotations": annotations}}}}));
+    let patch = restart_by(operation);
     let mut unfinished = Vec::new();
     if !restarts.is_published
         && let Some(ca) = ca
@@ -224,7 +281,16 @@ pub(crate) async fn advance(
         _ => Restarts { operation: operation.to_owned(), progress_ms: now_ms, ..Restarts::default() },
     };
     let manifest = &state.require_config()?.addons.manifest;
-    let passed = tokio::time::timeout(limit::CHANGE, pass(api, manifest, &mut restarts, ca)).await;
+    let rotation = state.head.rotation.as_ref().filter(|rotation| rotation.operation == operation);
+    let includes_tenant = rotation.is_some_and(|rotation| rotation.keys.is_some());
+    let passes = async {
+        let mut unfinished = pass(api, manifest, &mut restarts, ca).await?;
+        if includes_tenant {
+            unfinished.extend(pass_of_tenant(api, &namespaces(manifest), &mut restarts, now_ms).await?);
+        }
+        Ok::<_, Error>(unfinished)
+    };
+    let passed = tokio::time::timeout(limit::CHANGE, Box::pin(passes)).await;
     let outcome = match passed {
         Ok(Ok(unfinished)) => Ok(unfinished),
         Ok(Err(error)) => Err(format!("{:.300}", error.to_string())),
@@ -240,7 +306,8 @@ pub(crate) async fn advance(
     let is_stalled = now_ms.saturating_sub(restarts.progress_ms) >= PATIENCE_MS;
     restarts.waiting = match outcome {
         Err(error) if is_stalled => {
-            return Err(Error::Refused(format!("failed to restart the system pods and add-ons: {error}")));
+            let pods = if includes_tenant { "the workloads" } else { "the system pods and add-ons" };
+            return Err(Error::Refused(format!("failed to restart {pods}: {error}")));
         }
         Err(error) => Some(error),
         Ok(unfinished) if unfinished.is_empty() => None,
@@ -250,6 +317,7 @@ pub(crate) async fn advance(
             if is_stalled {
                 let cluster = api.desired.id;
                 tracing::warn!(%cluster, workloads = names, "no longer waiting for pods to restart");
+                restarts.abandoned = includes_tenant.then_some(names);
                 None
             } else {
                 Some(names)
@@ -284,4 +352,11 @@ pub(crate) async fn advance_after_restore(
 pub(crate) fn awaited(state: &State, operation: &str) -> Option<String> {
     let restarts = state.head.restarts.as_ref().filter(|restarts| restarts.operation == operation)?;
     Some(format!("waiting for pods to restart: {}", restarts.waiting.as_ref()?))
+}
+
+/// Tells the user of the workloads that an operation has not been able to restart.
+pub(crate) fn abandoned(state: &State, operation: &str) -> Option<String> {
+    let restarts = state.head.restarts.as_ref().filter(|restarts| restarts.operation == operation)?;
+    let names = restarts.abandoned.as_ref()?;
+    Some(format!("the restart of {names} has not ended; delete their old pods if those call the API"))
 }

@@ -45,6 +45,14 @@ pub(super) async fn review(
     let mut leaving = Vec::new();
     for (id, successor) in successors {
         let slot = require(state.slots.get(id))?;
+        // One without a claim would not follow that rotation.
+        if state.is_permanent(slot) && slot.claim.is_some() && owned.has_unknown_keys(slot).await {
+            return Err(Error::Refused(format!(
+                "cannot give up {}: it has newer keys than the records, and its successor might not read the \
+                 Secrets; rotate the CA again first",
+                slot.name()
+            )));
+        }
         // Otherwise etcd has no members, or the successor of a single master takes over its member.
         if !state.lacks_etcd() && !state.is_permanent(slot) {
             leaving.push((slot.name(), successor.is_some()));

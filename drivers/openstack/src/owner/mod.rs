@@ -12,7 +12,7 @@ pub(crate) mod listener;
 pub(crate) mod overdue;
 pub(crate) mod ranges;
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use drivers_core::{DesiredCluster, Error};
 use infrastructure::{Reconciler, Spec};
@@ -24,8 +24,12 @@ use crate::{
     base::settings::Settings,
     definitions::spec,
     kubernetes::{api::Api, control},
-    records::state::State,
+    records::{slot::Slot, state::State},
 };
+
+/// The time that a master has to show its certificates.
+const KEY_CHECK: Duration = Duration::from_secs(3);
+
 /// The reason for a pass.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
@@ -97,6 +101,17 @@ impl<'a> OwnedCluster<'a> {
 
     pub(crate) async fn api_is_ready(&self) -> bool {
         self.ready_api().await.is_some()
+    }
+
+    /// Whether a master responds with certificates that a restore of the members has forgotten. A dead one must
+    /// not hold up its caller.
+    pub(crate) async fn has_unknown_keys(&self, master: &Slot) -> bool {
+        let check = async {
+            let Ok(api) = Api::new(self.settings, self.desired, &self.state).await else { return false };
+            // The call passes the API, so it also fails for an unknown CA of the cluster.
+            api.has_unknown_etcd_ca(&master.name()).await
+        };
+        tokio::time::timeout(KEY_CHECK, Box::pin(check)).await.unwrap_or(false)
     }
 
     pub(crate) fn spec_of(&self, state: &State) -> Result<Spec, Error> {

@@ -31,6 +31,9 @@ pub(crate) fn servers(
     snapshot: Option<&Snapshot>,
     state: &State,
 ) -> Result<Vec<ServerChange>, Error> {
+    if operation.kind() == Kind::ClusterRotate {
+        return Ok(Vec::new());
+    }
     if operation.kind() == Kind::ClusterHibernate {
         let deletion = |slot: &Slot| ServerChange {
             group: slot.machine.group.clone(),

@@ -7,7 +7,7 @@ use infrastructure::{Addresses, spec::Flavor};
 use model::cluster::finding::Code;
 use serde::{Deserialize, Serialize};
 
-use super::errand::Errand;
+use super::{errand::Errand, rotation::Rotation};
 
 pub(crate) const BALANCER: &str = Code::BalancerBroken.part();
 pub(crate) const ADDRESS: &str = Code::AddressReleased.part();
@@ -40,6 +40,9 @@ pub(crate) struct Head {
     /// The last CA rotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<Rotation>,
+    /// Whether a rotation of all keys has begun, and the masters have not yet dropped the old ones.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unfinished_keys: bool,
     /// The last restart of the system pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restarts: Option<Restarts>,
@@ -237,41 +240,6 @@ pub(crate) struct Shape {
     pub definition: Option<String>,
 }
 
-/// The progress of a CA rotation.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Rotation {
-    pub operation: String,
-    /// The digest of the new CA's certificate.
-    pub ca: String,
-    /// Whether all nodes have trusted both CAs, and are now to use only the new one.
-    pub is_switching: bool,
-    /// The start of the current phase.
-    pub phase_ms: u64,
-    /// The last time that silent nodes were notified, and the error of that.
-    pub notified_ms: Option<u64>,
-    pub problem: Option<String>,
-    /// A new certificate for the current CA, if that has expired or is about to.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub renewed: Option<String>,
-    /// Whether all masters are known to have the current CA's key, which is not so after a failed switch.
-    #[serde(default)]
-    pub masters_have_key: bool,
-    /// Whether the nodes have a CA that the records lack, and not all of them have made a request yet. A master
-    /// that dropped that CA earlier would cut the others off from their annotation.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub awaits_user: bool,
-    /// The time of the first such request.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub noticed_ms: Option<u64>,
-}
-
-impl Rotation {
-    /// The name by which nodes know the current phase.
-    pub(crate) fn phase(&self) -> String {
-        format!("{}-{}", self.operation, if self.is_switching { "new" } else { "both" })
-    }
-}
-
 /// The progress of one operation's restarts.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Restarts {
@@ -284,6 +252,9 @@ pub(crate) struct Restarts {
     pub is_published: bool,
     /// The workloads or the error that the last call has waited for; `None` once the wait has ended.
     pub waiting: Option<String>,
+    /// The workloads for which a rotation of all keys has stopped waiting.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub abandoned: Option<String>,
 }
 
 /// The last search.

@@ -7,7 +7,7 @@ use drivers_core::{DesiredCluster, Error};
 use model::ledger::digest;
 use secrets::Secret;
 
-use super::rows;
+use super::{key_sets::KeySets, rows};
 
 /// The files of the keys that all masters share. The two CAs are not those whose certificates tenants can
 /// request: one of the front proxy's can impersonate every user.
@@ -48,16 +48,34 @@ pub(crate) fn generate(is_private: bool) -> Result<(Secret, Option<String>), Err
     Ok((secret, tunnel_token.map(digest)))
 }
 
-fn new_key() -> Result<PrivateKey, Error> {
+pub(super) fn new_key() -> Result<PrivateKey, Error> {
     PrivateKey::generate().map_err(|error| Error::Broken(error.to_string()))
 }
 
 /// Returns the files of the provisioner's secret by name.
 pub(crate) async fn read(desired: &DesiredCluster) -> Result<BTreeMap<String, String>, Error> {
     let secret = desired.ledger.store()?.secret(desired.id).await?;
-    // The parser's own message may quote a key.
-    serde_json::from_slice(secret.bytes())
-        .map_err(|_| Error::Refused("the keys of the cluster's masters cannot be read".to_owned()))
+    serde_json::from_slice(secret.bytes()).map_err(|_| unreadable())
+}
+
+/// A parser's own message may quote a key.
+pub(super) fn unreadable() -> Error {
+    Error::Refused("the keys of the cluster's masters cannot be read".to_owned())
+}
+
+pub(crate) async fn sets(desired: &DesiredCluster) -> Result<KeySets, Error> {
+    KeySets::take(&mut read(desired).await?)
+}
+
+/// Returns the provisioner's secret after an edit of its sets.
+pub(crate) async fn with_sets(
+    desired: &DesiredCluster,
+    edit: impl FnOnce(&mut KeySets) -> Result<(), Error>,
+) -> Result<Secret, Error> {
+    let mut entries = read(desired).await?;
+    let mut sets = KeySets::take(&mut entries)?;
+    edit(&mut sets)?;
+    sets.into_secret(entries)
 }
 
 /// Returns the provisioner's secret with a new key for the front proxy's CA.

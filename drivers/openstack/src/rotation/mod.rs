@@ -19,10 +19,12 @@
 //! another, the first request with that binds the token, and only its sender gets the second phase. If two
 //! parties try, the rotation fails before a new key is sent.
 //!
-//! This module is the owner's side, `nodes` responds to the nodes, and `errand` uses the same channel. All may call the cluster and commit
-//! records, but never call the cloud.
+//! This module is the owner's side, `keys` replaces the other keys between the phases, `nodes` responds to the
+//! nodes, and `errand` uses the same channel. All may call the cluster and commit records, but never call the
+//! cloud.
 
 pub(crate) mod errand;
+mod keys;
 pub(crate) mod nodes;
 pub(crate) mod progress;
 
@@ -33,19 +35,28 @@ use http::Method;
 use model::cluster_secrets::Purpose;
 use serde_json::json;
 
+use self::keys::Step;
 use crate::{
-    base::{Verdict, settings::Settings},
+    base::{Verdict, errors::require, settings::Settings},
     kubernetes::{api::Api, members, restarts},
     owner::commits::Owner,
-    records::{keys, state::State},
+    records::{keys::with_new_front_proxy_key, state::State},
 };
 const CONCURRENT_NOTIFICATIONS: usize = 10;
 
-/// Makes one call of a CA rotation.
+/// The keys that a rotation is asked to replace.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    Ca,
+    AllKeys,
+}
+
+/// Makes one call of a rotation.
 pub(crate) async fn advance(
     settings: &Settings,
     mark: &Mark,
     cluster: &DesiredCluster,
+    extent: Extent,
 ) -> Result<Progress<()>, Error> {
     let Some(new) = cluster.authorities.coming_certificate(Purpose::Cluster) else {
         return Err(Error::Refused(
@@ -73,13 +84,15 @@ pub(crate) async fn advance(
 
     let mut new_keys = None;
     let mut poll_after = settings.cloud.poll;
-    if progress::trusts_both_cas(&state) {
+    if progress::is_between_phases(&state) {
         poll_after = poll_after.max(restarts::POLL);
-        let have_restarted = restarts::advance(&mut state, &api, &operation, Some(new), now_ms).await?;
-        if have_restarted && let Some(rotation) = &mut state.head.rotation {
-            new_keys = Some(keys::with_new_front_proxy_key(cluster).await?);
-            rotation.is_switching = true;
-            rotation.phase_ms = now_ms;
+        match Box::pin(prepare_switch(&mut state, &api, extent, new, now_ms)).await? {
+            Step::Working => {}
+            Step::NewKeys(secret) => new_keys = Some(secret),
+            Step::Done => {
+                new_keys = Some(with_new_front_proxy_key(cluster).await?);
+                progress::begin_switch(&mut state, now_ms);
+            }
         }
     }
     state = owner.save(state, new_keys).await?;
@@ -102,6 +115,27 @@ pub(crate) async fn advance(
         Verdict::Failed(reason) => Err(Error::Refused(reason)),
         Verdict::Done => Ok(Progress::Done(())),
     }
+}
+
+/// Makes one call of the work between the two phases. `new` is the certificate of the new CA.
+async fn prepare_switch(
+    state: &mut State,
+    api: &Api<'_>,
+    extent: Extent,
+    new: &str,
+    now_ms: u64,
+) -> Result<Step, Error> {
+    let rotation = require(state.head.rotation.as_ref())?;
+    if rotation.keys.is_some() {
+        return keys::advance(state, api, new, now_ms).await;
+    }
+    let operation = rotation.operation.clone();
+    let is_restarting = state.head.restarts.as_ref().is_some_and(|restarts| restarts.operation == operation);
+    if !is_restarting && (extent == Extent::AllKeys || keys::are_in_disorder(state, api).await) {
+        return keys::begin(state, api.desired, now_ms).await;
+    }
+    let have_restarted = restarts::advance(state, api, &operation, Some(new), now_ms).await?;
+    Ok(if have_restarted { Step::Done } else { Step::Working })
 }
 
 /// Prepares for nodes that a later rotation has reached than the records know. Only their user can notify them.

@@ -12,12 +12,13 @@ use model::{
 
 use super::{errand, progress::fingerprint};
 use crate::{
-    base::settings::Settings,
+    base::{errors::require, settings::Settings},
     boot::{file::NodeFile, node_certificates},
+    definitions::control_plane,
     kubernetes::members,
     records::{
-        head::Rotation,
-        keys::{self, FRONT_PROXY_KEY},
+        keys::{self, ACCOUNTS_KEY, ETCD_KEY, FRONT_PROXY_KEY},
+        rotation::{KeyStage, Rotation},
         rows::{self, HEAD},
         slot::Slot,
         state::State,
@@ -73,9 +74,12 @@ pub(crate) async fn respond(
         }
     };
     let is_other_party = next.claim.as_ref().is_some_and(|claim| *claim != request.claim);
-    if rotation.is_switching {
+    if rotation.has_bound_tokens() {
         if next.is_contested || is_other_party {
             return Ok(JoinOutcome::Denied.into());
+        }
+        if !rotation.involves(slot) {
+            return Ok(JoinOutcome::Noted.into());
         }
     } else if request.reason.starts_with(&phase) {
         // A node names the first phase only after it has generated its new secret.
@@ -91,6 +95,8 @@ pub(crate) async fn respond(
         }
         _ if next.writes >= MAX_WRITES => {}
         Message::Fetch if rotation.awaits_user => {}
+        // Each attempt would restart the master's etcd, although the operation has failed.
+        Message::Fetch if rotation.keys.is_some() && next.failure.is_some() => {}
         Message::Fetch => script = render(settings, desired, rotation, slot, store.wall_ms()).await?,
         Message::Failed(reason) => next.failure = Some(reason.to_owned()),
         Message::Other => {}
@@ -151,19 +157,45 @@ async fn render(
         return Ok(None);
     }
     let mut files = vec![NodeFile::new("phase", rotation.phase())];
-    let commands = if rotation.is_switching {
+    let commands = if let Some(keys) = &rotation.keys {
+        let (of_stage, call) = stage_of_keys(desired, keys.stage).await?;
+        files.extend(of_stage);
+        format!("{}\n{call}\n", boot::ROTATION_KEYS)
+    } else if rotation.is_switching {
         files.extend(files_to_switch(desired, new, slot, now_ms).await?);
-        boot::ROTATION_SWITCH
+        boot::ROTATION_SWITCH.to_owned()
     } else {
         files.extend(files_to_trust(settings, rotation, &current, new, slot, now_ms)?);
-        boot::ROTATION_TRUST
+        boot::ROTATION_TRUST.to_owned()
     };
     let mut script = String::new();
     for NodeFile { name, text } in files {
         script.push_str(&format!("replace {name} <<'END'\n{}\nEND\n", text.trim_end()));
     }
-    script.push_str(commands);
+    script.push_str(&commands);
     Ok(Some(script))
+}
+
+/// Returns the files of a stage, and its call of a function in `drivers/boot/src/rotation-keys.sh`.
+async fn stage_of_keys(desired: &DesiredCluster, stage: KeyStage) -> Result<(Vec<NodeFile>, String), Error> {
+    let sets = keys::sets(desired).await?;
+    Ok(match stage {
+        KeyStage::Accept => {
+            let next = require(sets.next())?;
+            let mut files = node_certificates::of_set(next);
+            files.push(NodeFile::new("secrets.key", control_plane::secrets_key(next).to_string()));
+            (files, format!("accept_new_keys {}", next.name))
+        }
+        KeyStage::Use => {
+            let set = &sets.current;
+            let files =
+                [NodeFile::new(ETCD_KEY, &set.etcd_key), NodeFile::new(ACCOUNTS_KEY, &set.accounts_key)];
+            (files.into(), format!("use_new_keys {}", set.name))
+        }
+        KeyStage::Tokens => (Vec::new(), "renew_tokens".to_owned()),
+        KeyStage::Drop => (Vec::new(), "drop_old_keys".to_owned()),
+        KeyStage::Rewrite | KeyStage::Restart => (Vec::new(), String::new()),
+    })
 }
 
 /// Returns the files of the first phase, in which a node trusts both CAs.

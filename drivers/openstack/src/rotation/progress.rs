@@ -9,7 +9,8 @@ use crate::{
     base::{Verdict, text::summary},
     kubernetes::restarts,
     records::{
-        head::{Head, Rotation},
+        head::Head,
+        rotation::{KeyStage, Rotation},
         slot::{Boot, Slot},
         state::State,
         token::Follower,
@@ -58,6 +59,7 @@ pub(super) fn begin(
         masters_have_key: state.head.rotation.as_ref().is_none_or(kept_signer),
         awaits_user: state.head.rotation.as_ref().is_some_and(|last| last.awaits_user),
         noticed_ms: None,
+        keys: None,
     })
 }
 
@@ -77,7 +79,7 @@ pub(super) fn open_tokens(state: &mut State) -> Result<(), Error> {
     let may_lack_quorum = state.masters().filter(is_lost).count() > 1 || state.is_permanent(lost);
     let remedy = if renews && may_lack_quorum {
         "replace that node first or, if the API is down, restore a snapshot"
-    } else if renews && !trusts_both_cas(state) {
+    } else if renews && !is_between_phases(state) {
         return Ok(());
     } else {
         "replace that node first"
@@ -86,12 +88,20 @@ pub(super) fn open_tokens(state: &mut State) -> Result<(), Error> {
 }
 
 /// Whether all nodes have completed the first phase, and the second has not begun.
-pub(super) fn trusts_both_cas(state: &State) -> bool {
+pub(super) fn is_between_phases(state: &State) -> bool {
     let Some(rotation) = state.head.rotation.as_ref().filter(|rotation| !rotation.is_switching) else {
         return false;
     };
     let phase = rotation.phase();
-    state.followers.values().all(|follower| follower.followed == phase && !follower.is_contested)
+    let has_followed = |follower: &Follower| follower.followed == phase && !follower.is_contested;
+    rotation.keys.is_some() || state.followers.values().all(has_followed)
+}
+
+pub(super) fn begin_switch(state: &mut State, now_ms: u64) {
+    let Some(rotation) = &mut state.head.rotation else { return };
+    rotation.keys = None;
+    rotation.is_switching = true;
+    rotation.phase_ms = now_ms;
 }
 
 fn following(state: &State) -> impl Iterator<Item = (&Slot, &Follower)> {
@@ -141,22 +151,26 @@ pub(crate) fn verdict(state: &State, now_ms: u64) -> Verdict {
         {
             failures.push(format!("{}: {failure}", slot.name()));
         }
-        if follower.followed != phase {
+        if follower.followed != phase && rotation.involves(slot) {
             behind.push(slot.name());
         }
     }
     if !failures.is_empty() {
         return Verdict::Failed(summary(failures.into_iter(), "; "));
     }
-    if behind.is_empty() {
+    let stage = rotation.keys.as_ref().map(|keys| keys.stage);
+    if behind.is_empty() && stage != Some(KeyStage::Rewrite) {
         if rotation.is_switching {
             return Verdict::Done;
         }
         let awaited = restarts::awaited(state, &rotation.operation);
-        return Verdict::Working(awaited.unwrap_or_else(|| "restarting pods".to_owned()));
+        let otherwise = if stage.is_some() { "replacing the keys" } else { "restarting pods" };
+        return Verdict::Working(awaited.unwrap_or_else(|| otherwise.to_owned()));
     }
     let names = summary(behind.into_iter(), ", ");
     let waiting = match &rotation.problem {
+        Some(problem) if stage == Some(KeyStage::Rewrite) => format!("writing the Secrets again; {problem}"),
+        _ if let Some(stage) = stage => describe(stage, &names),
         _ if rotation.is_switching => format!("waiting for nodes to switch to the new CA: {names}"),
         _ if rotation.awaits_user => format!(
             "waiting for you to notify the nodes, because they have a newer CA than the records; with a kubeconfig \
@@ -172,9 +186,30 @@ pub(crate) fn verdict(state: &State, now_ms: u64) -> Verdict {
     Verdict::Working(waiting)
 }
 
-/// Describes a rotation that has ended after the nodes began to drop the CA that is still recorded.
+/// `names` are the nodes that have yet to complete the stage.
+fn describe(stage: KeyStage, names: &str) -> String {
+    match stage {
+        KeyStage::Accept => format!("waiting for {names} to accept the new keys"),
+        KeyStage::Use => format!("waiting for {names} to use the new keys"),
+        KeyStage::Rewrite => "writing the Secrets again".to_owned(),
+        KeyStage::Tokens => format!("waiting for nodes to renew the tokens of their pods: {names}"),
+        KeyStage::Restart => "restarting pods".to_owned(),
+        KeyStage::Drop => format!("waiting for {names} to drop the old keys, and to purge etcd's files"),
+    }
+}
+
+/// Describes a rotation that has ended after the masters got new keys, or after the nodes began to drop the CA
+/// that is still recorded.
 pub(crate) fn unfinished(head: &Head, desired: &DesiredCluster) -> Option<String> {
-    let rotation = head.rotation.as_ref().filter(|rotation| rotation.is_switching)?;
-    let is_recorded = rotation.ca == fingerprint(desired.authorities.signer_certificate());
-    (!is_recorded).then(|| Code::RotationUnfinished.text("a rotation has stopped halfway"))
+    if head.has_unfinished_keys {
+        let cause = "a rotation of all keys has not ended, so the old ones may be valid";
+        return Some(Code::RotationUnfinished.text(cause));
+    }
+    has_half_switched(head, desired).then(|| Code::RotationUnfinished.text("a rotation has stopped halfway"))
+}
+
+/// Whether nodes may have dropped the CA that is still recorded.
+pub(crate) fn has_half_switched(head: &Head, desired: &DesiredCluster) -> bool {
+    let recorded = fingerprint(desired.authorities.signer_certificate());
+    head.rotation.as_ref().is_some_and(|rotation| rotation.is_switching && rotation.ca != recorded)
 }

@@ -1,8 +1,8 @@
 //! Writes a snapshot of etcd to the store, and reads it back for a new master.
 //!
 //! A snapshot is a series of parts. Each is compressed with gzip and encrypted with AES-256-GCM under its own
-//! name, so parts cannot be exchanged. The key is derived from the key of etcd's CA, which no rotation
-//! changes and only the replicated state holds.
+//! name, so parts cannot be exchanged. The key is derived from the key of etcd's CA. The replicated state
+//! keeps the [former ones](crate::records::key_sets) for earlier snapshots.
 
 use std::{collections::BTreeMap, io::Write as _};
 
@@ -16,8 +16,8 @@ use crate::{
     base::store::{self, MAX_PARTS, Objects},
     kubernetes::api::Api,
     records::{
-        keys::{self, ETCD_KEY},
-        rows,
+        key_sets::KeySet,
+        keys, rows,
         slot::{Boot, Slot},
         state::State,
     },
@@ -59,10 +59,8 @@ fn failed(error: impl std::fmt::Display) -> Error {
     Error::Broken(format!("failed to pack or unpack a snapshot: {error}"))
 }
 
-async fn key(desired: &DesiredCluster) -> Result<DataKey, Error> {
-    let keys = keys::read(desired).await?;
-    let secret = keys.get(ETCD_KEY).ok_or_else(|| failed("the cluster has no key"))?;
-    DataKey::derive(secret.as_bytes(), "jeroboam snapshot", *desired.id.bytes()).map_err(failed)
+fn key(desired: &DesiredCluster, set: &KeySet) -> Result<DataKey, Error> {
+    DataKey::derive(set.etcd_key.as_bytes(), "jeroboam snapshot", *desired.id.bytes()).map_err(failed)
 }
 
 fn compress(plain: &Secret) -> std::io::Result<Secret> {
@@ -140,7 +138,7 @@ pub(crate) async fn take(
         ..Contents::default()
     };
     let mut source = api.snapshot(&masters).await?;
-    let key = key(api.desired).await?;
+    let key = key(api.desired, &keys::sets(api.desired).await?.current)?;
     let prefix = store::prefix(snapshot, snapshot.attempts);
     let mut writer = Writer {
         objects,
@@ -165,10 +163,14 @@ pub(crate) async fn read(
     part: u32,
 ) -> Result<Secret, Error> {
     let name = format!("{prefix}{part}");
-    let key = key(desired).await?;
+    let sets = keys::sets(desired).await?;
     let encrypted = objects.get(&name).await?;
-    key.decrypt(&name, &encrypted)
-        .map_err(|_| Error::Refused(format!("part {part} of the snapshot is damaged")))
+    for set in sets.all() {
+        if let Ok(plain) = key(desired, set)?.decrypt(&name, &encrypted) {
+            return Ok(plain);
+        }
+    }
+    Err(Error::Refused(format!("part {part} of the snapshot is damaged")))
 }
 
 #[cfg(test)]

@@ -7,7 +7,10 @@ use openstack_client::{Collection, Session};
 
 use super::{condition, condition::CERTIFICATES};
 use crate::{
-    kubernetes::{api::Api, control},
+    kubernetes::{
+        api::{Api, is_of_unknown_ca},
+        control,
+    },
     owner::{OwnedCluster, audit},
     records::{slot::Slot, state::State},
 };
@@ -19,6 +22,9 @@ pub(super) async fn check(owned: &mut OwnedCluster<'_>, api: &Api<'_>) -> Result
     let wall_ms = owned.desired.ledger.store()?.wall_ms();
     let masters = Vec::from_iter(owned.state.booted_masters().cloned());
     let responses = join_all(masters.iter().map(|slot| api.etcd_members(slot.name()))).await;
+    // The members were restored to before a rotation of all keys.
+    let has_other_keys = responses.iter().any(|response| response.as_ref().is_err_and(is_of_unknown_ca));
+    owned.state.head.has_unfinished_keys |= has_other_keys && owned.api_is_ready().await;
     // kubeadm renews all of a master's certificates together, so etcd's stands for them.
     let expiring = masters.iter().zip(&responses).find_map(|(slot, response)| {
         let end = condition::expiry(&response.as_ref().ok()?.certificate, wall_ms)?;

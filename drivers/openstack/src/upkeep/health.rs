@@ -147,7 +147,7 @@ fn note_causes(state: &mut State, inspection: &Inspection, is_api_ready: bool) {
 async fn check_ca(owned: &mut OwnedCluster<'_>) {
     let head = &owned.state.head;
     let is_unexplained = head.causes.contains_key(Code::MastersSilent.part())
-        && progress::unfinished(head, owned.desired).is_none();
+        && !progress::has_half_switched(head, owned.desired);
     if is_unexplained
         && let Ok(api) = owned.api().await
         && api.has_unknown_ca().await

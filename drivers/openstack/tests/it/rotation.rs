@@ -280,3 +280,66 @@ async fn an_expired_ca_is_renewed_for_its_rotation_and_for_new_nodes() {
     rotation.world.desired.groups[1].node_count = 2;
     rotation.world.update().await.unwrap();
 }
+
+impl Rotation {
+    /// Makes one call of a rotation of all keys, and then lets each node follow. Returns the last word of each
+    /// phase that a node has got, with its script.
+    async fn step_keys(&self) -> (bool, Vec<(usize, String, String)>) {
+        let mark = lived_in::mark(&self.world, 1);
+        let credentials = self.world.driver.credentials().unwrap();
+        let progress = credentials.rotate_all_keys(&mark, &self.world.desired).await.unwrap();
+        let mut followed = Vec::new();
+        for node in 0..2 {
+            let (_, script) = self.send(node, None, "").await;
+            let Some(phase) = file(&script, "phase") else { continue };
+            self.send(node, None, phase).await;
+            followed.push((node, phase.rsplit('-').next().unwrap().to_owned(), script.clone()));
+        }
+        (progress == Progress::Done(()), followed)
+    }
+}
+
+#[tokio::test]
+async fn new_keys_reach_only_the_master_and_old_ones_go_after_the_pods_have_new_tokens() {
+    const TOKEN: &str = "/api/v1/namespaces/default/secrets/token";
+    let workload = |name: &str| format!("/apis/apps/v1/namespaces/default/deployments/{name}");
+    let rotation = Rotation::new().await;
+    let token = serde_json::json!({"type": "kubernetes.io/service-account-token", "data": {"token": "b2xk"}});
+    rotation.api.state().set(TOKEN, token);
+    for (name, has_token) in [("operator", true), ("database", false)] {
+        let template = serde_json::json!({"spec": {"automountServiceAccountToken": has_token}});
+        // Its pods never become available.
+        rotation
+            .api
+            .state()
+            .set(&workload(name), serde_json::json!({"spec": {"replicas": 1, "template": template}}));
+    }
+    let mut phases = Vec::new();
+    let mut is_done = false;
+    for _ in 0..30 {
+        let followed;
+        (is_done, followed) = rotation.step_keys().await;
+        for (node, phase, script) in followed {
+            assert!(node == 0 || !script.contains(".etcd.key <<"), "a worker gets no key");
+            if phase == "drop" {
+                assert!(rotation.api.state().get(TOKEN)["data"]["token"].is_null());
+            }
+            phases.push(format!("{}:{phase}", ["master", "worker"][node]));
+        }
+        if is_done {
+            break;
+        }
+        rotation.world.store.log().now_ms += 30_000;
+    }
+    phases.dedup();
+    phases.truncate(9);
+    let expected = "master:both worker:both master:accept master:use master:tokens worker:tokens master:drop \
+                    master:new worker:new";
+    assert_eq!((is_done, phases.join(" ").as_str()), (true, expected));
+    let is_restarted =
+        |name| rotation.api.state().get(&workload(name)).to_string().contains("jeroboam.restart");
+    assert_eq!(["operator", "database"].map(is_restarted), [true, false]);
+    let operation = lived_in::mark(&rotation.world, 1).operation;
+    let note = rotation.world.driver.kept(operation, &rotation.world.desired).await.unwrap();
+    assert!(note.contains("the restart of default/operator has not ended"), "{note}");
+}

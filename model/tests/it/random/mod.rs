@@ -191,10 +191,10 @@ fn rolling() -> impl Strategy<Value = Command> {
             Command::ClusterUpgrade(ClusterUpgrade { id: cluster, expected_revision: 0, template, group, max_batch_size, operation: id(operation), ..ClusterUpgrade::default() })
         }),
         1 => (some(), expected(), operation()).prop_map(|(cluster, expected_revision, operation)| {
-            Command::ClusterRotate(ClusterRotate { id: cluster, expected_revision, operation: id(operation), secrets: None })
+            Command::ClusterRotate(ClusterRotate { id: cluster, expected_revision, operation: id(operation), ..ClusterRotate::default() })
         }),
         2 => (some(), encrypted(), operation()).prop_map(|(cluster, secrets, operation)| {
-            Command::ClusterRotate(ClusterRotate { id: cluster, expected_revision: 0, operation: id(operation), secrets: Some(secrets) })
+            Command::ClusterRotate(ClusterRotate { id: cluster, operation: id(operation), secrets: Some(secrets), ..ClusterRotate::default() })
         }),
         3 => (some(), present(), some(), operation()).prop_map(|(cluster, epoch, node, operation)| {
             Command::ClusterHeal(ClusterHeal { id: cluster, epoch, node, operation: id(operation) })

@@ -1,7 +1,7 @@
 //! etcd's members, quorum and data. The refusals are those of `mayAddMember` and `mayRemoveMember` in
 //! `server/etcdserver/server.go`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
@@ -28,16 +28,23 @@ struct Space {
     has_alarm: bool,
 }
 
+#[derive(Clone)]
+struct Snapshot {
+    kubernetes: Kubernetes,
+    minor: String,
+    secrets_keys: BTreeSet<String>,
+}
+
 #[derive(Default)]
 pub(crate) struct Etcd {
     /// The server and the volume of each member, by its address.
     members: BTreeMap<String, (String, String)>,
     /// The minor version of Kubernetes that all masters have reached. No earlier one can read the data.
     minor: String,
-    /// The key with which the first master has encrypted Secrets.
-    secrets_key: String,
+    /// The keys that may have encrypted a stored Secret.
+    pub(super) secrets_keys: BTreeSet<String>,
     /// The bytes of a snapshot are its index in this list.
-    snapshots: Vec<(Kubernetes, String)>,
+    snapshots: Vec<Snapshot>,
     space: Space,
 }
 
@@ -99,12 +106,12 @@ impl Site {
         }
     }
 
-    fn is_current(&self, snapshot: Option<&(Kubernetes, String)>) -> bool {
-        snapshot.is_some_and(|(stored, _)| stored.get(DATA)["data"] == self.kubernetes.get(DATA)["data"])
+    fn is_current(&self, snapshot: &Snapshot) -> bool {
+        snapshot.kubernetes.get(DATA)["data"] == self.kubernetes.get(DATA)["data"]
     }
 
     pub(super) fn has_current_snapshot(&self) -> bool {
-        self.is_current(self.etcd.snapshots.last())
+        self.etcd.snapshots.last().is_some_and(|last| self.is_current(last))
     }
 
     /// The member stays in the list.
@@ -177,14 +184,14 @@ impl Site {
                 return Err("the only master has lost its etcd data".to_owned());
             }
             "snapshot" => {
-                let is_current = self.is_current(snapshot.and_then(|index| self.etcd.snapshots.get(index)));
-                if !(self.may_discard || (self.may_sleep && is_current)) {
+                let snapshot = snapshot.and_then(|index| self.etcd.snapshots.get(index));
+                let snapshot = snapshot.ok_or("the snapshot is damaged")?.clone();
+                if !(self.may_discard || (self.may_sleep && self.is_current(&snapshot))) {
                     self.violate(format!("invariant 1, a snapshot was restored unasked: {}", guest.name));
                 }
-                (self.kubernetes, self.etcd.minor) = snapshot
-                    .and_then(|index| self.etcd.snapshots.get(index))
-                    .ok_or("the snapshot is damaged")?
-                    .clone();
+                self.kubernetes = snapshot.kubernetes;
+                self.etcd.minor = snapshot.minor;
+                self.etcd.secrets_keys = snapshot.secrets_keys;
                 self.kubernetes.compact();
                 self.etcd.members.clear();
                 self.etcd.space = Space::default();
@@ -192,19 +199,6 @@ impl Site {
             }
             _ => {}
         }
-        let key = guest
-            .file("encryption.yaml")
-            .split("\"secret\":\"")
-            .nth(1)
-            .and_then(|rest| rest.split('"').next())
-            .unwrap_or_default();
-        // The masters of Cluster API have no key.
-        let is_first =
-            guest.setting("START") == "init" || (self.adoption.is_some() && self.etcd.secrets_key.is_empty());
-        if key.is_empty() || (self.etcd.secrets_key != key && !is_first) {
-            self.violate(format!("invariant 1, a master cannot read the Secrets: {}", guest.name));
-        }
-        key.clone_into(&mut self.etcd.secrets_key);
         if guest.minor() < self.etcd.minor.as_str() {
             self.violate(format!(
                 "invariant 5, a master was downgraded: {} has {} after {}",
@@ -232,7 +226,11 @@ impl Site {
             "/v3/maintenance/snapshot" => {
                 let bytes = self.etcd.snapshots.len().to_string();
                 let line = |blob: &[u8]| json!({"result": {"blob": STANDARD.encode(blob)}});
-                self.etcd.snapshots.push((self.kubernetes.clone(), self.etcd.minor.clone()));
+                self.etcd.snapshots.push(Snapshot {
+                    kubernetes: self.kubernetes.clone(),
+                    minor: self.etcd.minor.clone(),
+                    secrets_keys: self.etcd.secrets_keys.clone(),
+                });
                 Ok(format!("{}\n{}\n", line(bytes.as_bytes()), line(&Sha256::digest(&bytes))).into())
             }
             _ => self

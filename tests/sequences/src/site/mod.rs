@@ -6,6 +6,7 @@ pub(crate) mod adoption;
 mod clock;
 mod etcd;
 mod faults;
+mod keys;
 mod kubelets;
 mod network;
 pub(crate) mod nodes;
@@ -168,6 +169,7 @@ impl SharedSite {
             is_verbose,
         };
         site.install_objects(|_| true);
+        site.create_secret();
         Self(Arc::new(Mutex::new(site)))
     }
 

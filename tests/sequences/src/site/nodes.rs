@@ -69,6 +69,7 @@ pub(crate) struct Guest {
     phase: Phase,
     /// The here-documents of its scripts by name; the settings are `take`.
     files: Arc<BTreeMap<String, String>>,
+    pub(super) keys: super::keys::Keys,
     /// The last annotation that has announced a CA rotation.
     rotation: String,
 }
@@ -194,6 +195,7 @@ impl Guest {
                 content.to_owned(),
             );
         }
+        self.keys = self.keys_after(&String::from_utf8_lossy(script));
         self.lacks_scheduler = self.has_broken_option(1);
         self.ca_end_s = clock::end_s(self.file("ca.crt")).unwrap_or_default();
         self.name = match self.setting("NODE_NAME") {
@@ -346,6 +348,7 @@ impl Site {
         self.check_inheritance(guest);
         self.register(guest);
         self.guests.entry(guest.server.clone()).and_modify(|guest| guest.has_joined = true);
+        self.check_keys();
         self.report_to_kubernetes();
         if guest.fails_pod_check() {
             self.guests.entry(guest.server.clone()).and_modify(|guest| guest.has_failed_check = true);
@@ -435,7 +438,9 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
             }
             (phase, _) => phase.clone(),
         };
-        let Site { guests, last_cas, .. } = &mut *site.lock();
+        let mut site = site.lock();
+        let has_files = response.as_ref().is_some_and(|response| response.status == 200);
+        let Site { guests, last_cas, .. } = &mut *site;
         guests.entry(guest.server).and_modify(|guest| {
             if let Some(script) = response.filter(|response| response.status == 200 && rehearsal.is_none()) {
                 guest.read_script(&script.body);
@@ -445,6 +450,9 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
             }
             guest.phase = next;
         });
+        if has_files {
+            site.check_keys();
+        }
     }
     Ok(())
 }

@@ -59,7 +59,9 @@ impl Site {
             .find(|guest| guest.name == master && self.runs_etcd(guest) && self.runs_kubelet(guest))
             .context("the pod does not run")?;
         let expires = guest.renewal_has_failed.then(|| self.clock.now() + Duration::from_secs(10 * DAY_S));
-        let name = self.adoption.as_ref().map_or("etcd-ca", |adoption| &adoption.cluster.etcd.name);
+        let inherited = self.adoption.as_ref().map(|adoption| &adoption.cluster.etcd);
+        let inherited = inherited.filter(|ca| ca.key.trim() == guest.file("etcd.key").trim());
+        let name = inherited.map_or("etcd-ca", |ca| &ca.name);
         Ok((etcd::tls_of(name, guest.file("etcd.key"), expires)?, guest.address.clone()))
     }
 }
@@ -136,6 +138,9 @@ impl SharedSite {
         if site.etcd.is_full() && !["GET", "DELETE"].contains(&head.method.as_str()) {
             let status = json!({"kind": "Status", "status": "Failure", "code": 500, "message": NO_SPACE});
             return Ok(listener::response(Answer::plain(500, status)));
+        }
+        if head.method == "PATCH" && head.uri.path() == super::keys::SECRET {
+            site.rewrite_secrets();
         }
         let request = KubernetesRequest::read("", &head, &body).context("invalid request")?;
         Ok(match (head.uri.path(), site.kubernetes.watch(&request)) {
