@@ -87,7 +87,11 @@ pub fn decide(cluster: &Cluster, operation: &Operation, facts: &Facts) -> Next {
         Kind::ClusterHibernate if done(operation, step::DRAIN) => when_quiet(facts, plan(step::STOP)),
         Kind::ClusterHibernate => when_quiet(facts, plan(step::DRAIN)),
         Kind::ClusterWake if done(operation, step::JOIN) => Next::Finish,
-        Kind::ClusterWake if done(operation, step::START) => when_quiet(facts, plan(step::JOIN)),
+        // Once it has begun, a wake-up creates or adopts, like a creation.
+        Kind::ClusterWake if done(operation, step::START) => Next::Step(plan(step::JOIN)),
+        Kind::ClusterWake if operation.steps.iter().any(|begun| begun.name == step::START) => {
+            Next::Step(plan(step::START))
+        }
         Kind::ClusterWake => when_quiet(facts, plan(step::START)),
         kind if kind.renews() && operation.trustor.is_some() => when_quiet(facts, plan(DELEGATE)),
         kind if kind.renews() && done(operation, ROTATE) && must_revoke => when_quiet(facts, plan(RETURN)),
@@ -172,6 +176,14 @@ mod tests {
             &UNCLEAR,
         );
         assert_eq!(step_of(&next), Some(CREATE));
+    }
+
+    #[test]
+    fn a_wake_up_waits_for_earlier_calls_only_before_it_begins() {
+        let next = |step| decide(&Cluster::default(), &operation(Kind::ClusterWake, step), &UNCLEAR);
+        assert!(matches!(next(None), Next::Wait(_)));
+        assert_eq!(step_of(&next(Some((step::START, StepOutcome::Begun)))), Some(step::START));
+        assert_eq!(step_of(&next(Some((step::START, StepOutcome::Done)))), Some(step::JOIN));
     }
 
     #[test]
