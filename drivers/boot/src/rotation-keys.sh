@@ -2,7 +2,7 @@
 # The stages of a rotation of all keys; drivers/openstack/src/rotation/keys.rs has their order. They may call only functions that the nodes
 # of all releases have, and each may be repeated. Until the last one, a master adds to the keys that it has, which the members may have
 # forgotten.
-# shellcheck shell=bash disable=SC2154,SC2153 # common.sh, kubeadm.sh and the node's settings define these variables
+# shellcheck shell=bash disable=SC2154,SC2153,SC2034 # common.sh, kubeadm.sh and the node's settings define and use these variables
 
 # These stages leave the cluster's CA as it is.
 recertify() { :; }

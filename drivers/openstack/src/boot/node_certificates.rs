@@ -45,7 +45,7 @@ pub(crate) fn of_kubelet(signer: &CertificateAuthority, slot: &Slot, now_ms: u64
 
 /// Returns the files with which a master accepts a set beside its own.
 pub(crate) fn of_set(set: &KeySet) -> Vec<NodeFile> {
-    let file = |suffix: &str, text: &str| NodeFile::new(&format!("{}.{suffix}", set.name), text);
+    let file = |suffix: &str, text: &str| NodeFile::new(format!("{}.{suffix}", set.name), text);
     let mut files = vec![file("etcd.key", &set.etcd_key), file("accounts.key", &set.accounts_key)];
     files.extend(set.etcd_certificate.iter().map(|certificate| file("etcd.crt", certificate)));
     files

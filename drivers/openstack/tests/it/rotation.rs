@@ -9,6 +9,7 @@ use model::{
     operation::Kind,
     peer::join::{JoinOutcome, JoinRequest},
 };
+use serde_json::json;
 use testkit::backend::kubernetes::{FakeKubernetes, Fault};
 
 use super::{fake::request, lived_in, world::World};
@@ -304,15 +305,13 @@ async fn new_keys_reach_only_the_master_and_old_ones_go_after_the_pods_have_new_
     const TOKEN: &str = "/api/v1/namespaces/default/secrets/token";
     let workload = |name: &str| format!("/apis/apps/v1/namespaces/default/deployments/{name}");
     let rotation = Rotation::new().await;
-    let token = serde_json::json!({"type": "kubernetes.io/service-account-token", "data": {"token": "b2xk"}});
-    rotation.api.state().set(TOKEN, token);
+    let token = json!({"type": "kubernetes.io/service-account-token", "data": {"token": "b2xk"}});
+    rotation.api.with(|api| api.set(TOKEN, token));
     for (name, has_token) in [("operator", true), ("database", false)] {
-        let template = serde_json::json!({"spec": {"automountServiceAccountToken": has_token}});
+        let template = json!({"spec": {"automountServiceAccountToken": has_token}});
         // Its pods never become available.
-        rotation
-            .api
-            .state()
-            .set(&workload(name), serde_json::json!({"spec": {"replicas": 1, "template": template}}));
+        let object = json!({"spec": {"replicas": 1, "template": template}});
+        rotation.api.with(|api| api.set(&workload(name), object));
     }
     let mut phases = Vec::new();
     let mut is_done = false;
@@ -322,7 +321,7 @@ async fn new_keys_reach_only_the_master_and_old_ones_go_after_the_pods_have_new_
         for (node, phase, script) in followed {
             assert!(node == 0 || !script.contains(".etcd.key <<"), "a worker gets no key");
             if phase == "drop" {
-                assert!(rotation.api.state().get(TOKEN)["data"]["token"].is_null());
+                assert!(rotation.api.with(|api| api.get(TOKEN))["data"]["token"].is_null());
             }
             phases.push(format!("{}:{phase}", ["master", "worker"][node]));
         }
@@ -337,7 +336,7 @@ async fn new_keys_reach_only_the_master_and_old_ones_go_after_the_pods_have_new_
                     master:new worker:new";
     assert_eq!((is_done, phases.join(" ").as_str()), (true, expected));
     let is_restarted =
-        |name| rotation.api.state().get(&workload(name)).to_string().contains("jeroboam.restart");
+        |name| rotation.api.with(|api| api.get(&workload(name))).to_string().contains("jeroboam.restart");
     assert_eq!(["operator", "database"].map(is_restarted), [true, false]);
     let operation = lived_in::mark(&rotation.world, 1).operation;
     let note = rotation.world.driver.kept(operation, &rotation.world.desired).await.unwrap();
