@@ -19,9 +19,9 @@ import { field, notice } from './widgets.js';
  * @param {Part[]} parts
  */
 function partList(heading, parts) {
-  if (parts.length === 0) return null;
+  if (parts.length === 0) return [];
   const kinds = [...new Set(parts.map((part) => part.type))];
-  return [h('h3', {}, heading), kinds.map((kind) => {
+  return [h('h3', {}, heading), ...kinds.map((kind) => {
     const names = parts.filter((part) => part.type === kind).map((part) => [part.name, part.id].filter(Boolean).join(' '));
     return h('details', {}, h('summary', {}, `${words(kind)}: ${names.length}`), names.map((name) => h('p', {}, h('code', {}, name))));
   })];
@@ -35,16 +35,17 @@ export function openDeleteDialog(cluster, features) {
   const write = createWriter();
   const name = cluster.name || cluster.uuid;
   const plan = h('div', { class: 'plan stack', role: 'status', 'aria-label': 'Plan' });
-  const volumes = h('select', { name: 'volumes', onchange: () => void showPlan() },
+  const volumes = h('select', { name: 'volumes' },
     h('option', { value: 'false' }, 'Keep them'),
     h('option', { value: 'true', selected: features.deletes_volumes }, 'Delete them, with their data'));
+  volumes.addEventListener('change', () => void showPlan());
   const path = () => `v1/clusters/${cluster.uuid}${features.can_delete_volumes ? `?delete_volumes=${volumes.value}` : ''}`;
   async function showPlan() {
     const asked = path();
     patch(plan, h('p', { class: 'muted' }, 'Listing the cluster’s parts…'));
     const content = await request('DELETE', asked, { headers: { 'Jeroboam-Dry-Run': 'true' } }).then(
       (/** @type {DeletionPlan} */ { deletes, keeps, unlisted }) =>
-        [partList('Will be deleted', deletes), partList('Will stay', keeps), unlisted.map((text) => h('p', {}, `Not listed: ${text}.`))],
+        [...partList('Will be deleted', deletes), ...partList('Will stay', keeps), ...unlisted.map((text) => h('p', {}, `Not listed: ${text}.`))],
       (error) => notice('warn', errorText(error)));
     // The user may have made another choice meanwhile.
     if (asked === path()) patch(plan, content);
