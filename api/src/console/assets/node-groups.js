@@ -84,7 +84,7 @@ function openEditDialog(path, group, features) {
     fields: [
       limitFields(group),
       features.can_change && choiceField('Flavor', 'flavor_id', 'flavors', { value: group.flavor_id }, 'Another flavor replaces the nodes.'),
-      features.can_change && pairsField('Node labels', 'node_labels', 'One key=value per line. A change replaces the nodes.', node_labels),
+      features.can_change && pairsField('Node labels', 'node_labels', 'One key=value per line, set on each Kubernetes node.', node_labels),
     ],
     build: (values) => ['PATCH', path, patchOf({ ...group, node_labels }, { ...values, node_labels: features.can_change ? parsePairs(values.node_labels) : undefined })],
     message: `Updating ${group.name}.`,

@@ -74,12 +74,11 @@ impl KeySets {
             Some(text) => serde_json::from_str(&text).map_err(|_| keys::unreadable())?,
             None => Others::default(),
         };
-        let required = |name| entries.get(name).cloned().ok_or_else(keys::unreadable);
         let current = KeySet {
             name: others.name.clone().unwrap_or_else(|| FIRST_NAME.to_owned()),
-            etcd_key: required(ETCD_KEY)?,
+            etcd_key: entries.get(ETCD_KEY).cloned().ok_or_else(keys::unreadable)?,
             etcd_certificate: entries.get(ETCD_CERTIFICATE).cloned(),
-            accounts_key: required(ACCOUNTS_KEY)?,
+            accounts_key: entries.get(ACCOUNTS_KEY).cloned().unwrap_or_default(),
         };
         Ok(Self { current, others })
     }

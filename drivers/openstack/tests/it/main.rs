@@ -462,7 +462,8 @@ async fn a_deletion_on_request_takes_only_its_own_volumes_that_nothing_uses() {
         std::collections::BTreeSet::from_iter(listed.iter().map(|volume| &*volume.name)),
         ["free", "moved"].into()
     );
-    world.delete().await;
+    world.run(async |driver, mark, desired| driver.delete(mark, desired).await).await.unwrap();
+    assert_eq!(world.list("volumes").len(), 3, "a deletion alone keeps them");
     world.run(async |driver, _, desired| driver.delete_persistent_volumes(desired).await).await.unwrap();
     let left = world.list("volumes");
     assert_eq!(Vec::from_iter(left.iter().map(|volume| &volume["name"])), ["moved", "other"]);
