@@ -185,7 +185,7 @@ pub(crate) static ROUTES: &[Route] = &[
     line!(Put "/v1/containers/{container}/reboot", NONE, Json, container::classic::reboot),
     line!(Put "/v1/containers/{container}/pause", NONE, Json, container::classic::pause),
     line!(Put "/v1/containers/{container}/unpause", NONE, Json, container::classic::unpause),
-    line!(Get "/v1/containers/{container}/logs", &["after", "follow", "replica", "since", "tail", "timestamps"], JsonOrEvents, container::logs::show),
+    line!(Get "/v1/containers/{container}/logs", &["after", "follow", "output", "replica", "since", "stream", "tail", "timestamps"], JsonOrEvents, container::logs::show),
     line!(Post "/v1/containers/{container}/sessions", NONE, AnyType, container::session::open),
     line!(Post "/v1/containers/{container}/sessions/{session}", NONE, Json, container::session::input),
     line!(Put "/v1/containers/{container}/execute", &["command"], Mixed, container::classic::execute),

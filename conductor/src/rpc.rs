@@ -415,12 +415,12 @@ impl PeerService {
             tail: request.tail,
             since: request.since,
             replica: request.replica,
-            // Followed output is not buffered, and its reader's pace bounds it.
-            bytes_max: if request.follow { u64::MAX } else { drivers_core::limit::LOG_BYTES },
+            // The output is not buffered here. A reader that collects it keeps its end, and has a time limit.
+            bytes_max: u64::MAX,
         };
         let caller = self.shared.caller(container.cluster, worker.epoch, "logs");
         let logs = caller.makes(engine.logs(container.id, &options)).await.map(outputs);
-        if !request.follow {
+        if !request.follow && !request.is_relayed {
             return chunks(logs);
         }
         // The first message ends the caller's wait for a silent container, and the last tells its exit from a
@@ -455,7 +455,7 @@ impl PeerService {
         let (cluster, name) = self.pod(request.workload).await?;
         let (engine, worker) = self.connect(cluster).await?;
         let caller = self.shared.caller(cluster, worker.epoch, "logs");
-        let options = LogOptions::default();
+        let options = LogOptions { bytes_max: u64::MAX, ..LogOptions::default() };
         let logs = caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await;
         chunks(logs.map(outputs))
     }

@@ -291,6 +291,9 @@ pub struct LogsRequest {
     /// The replica, from 0.
     #[prost(uint32, tag = "240")]
     pub replica: u32,
+    /// Whether the stream has a first and a last message although it does not follow.
+    #[prost(bool, tag = "280")]
+    pub is_relayed: bool,
 }
 
 /// Asks the owner to stream the logs of one container of a pod.

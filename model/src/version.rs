@@ -49,6 +49,10 @@ pub const HIBERNATION: u32 = 23;
 /// The cluster version from which a rotation can replace all keys.
 pub const KEY_ROTATION: u32 = 23;
 
+/// The cluster version from which a container has a stop timeout, an update can add volumes, and logs can be
+/// streamed to their present end.
+pub const CONTAINER_OPTIONS: u32 = 23;
+
 /// The cluster version from which a restore can name a zone.
 pub const RESTORE_ZONES: u32 = 23;
 
@@ -250,6 +254,10 @@ pub fn needed(command: &Command) -> u32 {
         | Command::CatalogSet(_)
         | Command::FleetSet(_)
         | Command::FleetAdvance(_) => 14,
+        Command::ContainerCreate(command) if command.spec.stop_timeout_s.is_some() => CONTAINER_OPTIONS,
+        Command::ContainerRollout(command) if command.target.spec.stop_timeout_s.is_some() => {
+            CONTAINER_OPTIONS
+        }
         Command::ContainerRollout(_) | Command::ContainerHeal(_) => ROLLOUTS,
         Command::ContainerCreate(command) if command.spec.has_process_settings() => ROLLOUTS,
         Command::ContainerCreate(command) if command.spec.is_extended() => SERVING,

@@ -73,6 +73,10 @@ pub(crate) struct Cluster {
     /// Not in the plain list.
     pub(crate) project_id: Option<String>,
     pub(crate) adoption: Option<Adoption>,
+    /// `hibernating`, `hibernated` or `waking`
+    pub(crate) hibernation: Option<String>,
+    /// The request that its schedule is about to make.
+    pub(crate) hibernation_due: Option<String>,
     #[serde(default)]
     pub(crate) findings: Vec<Finding>,
 }
@@ -127,10 +131,13 @@ pub(crate) struct Container {
     /// The finer word, such as `restarting`.
     #[serde(default)]
     pub(crate) state: String,
+    /// The state that its user has asked for, such as `running`.
+    pub(crate) wanted: Option<String>,
     pub(crate) problem: Option<Problem>,
     pub(crate) rollout: Option<Rollout>,
     /// Set while a container with a health check runs.
     pub(crate) health: Option<String>,
+    health_check: Option<Value>,
     pub(crate) replicas: Option<u64>,
     pub(crate) running_replicas: Option<u64>,
     pub(crate) exit_code: Option<i64>,
@@ -142,6 +149,22 @@ pub(crate) struct Container {
 }
 
 impl Container {
+    /// Whether it should be running, and has ended by itself or with its engine. A job has no such problem.
+    pub(crate) fn is_ended_service(&self) -> bool {
+        let serves = !self.ports.is_empty() || self.health_check.is_some() || self.replicas.is_some();
+        let has_settled = self.rollout.is_none() && self.problem.is_some();
+        has_settled && (self.state == "stopped" || (self.state == "failed" && serves))
+    }
+
+    /// Names the data that is deleted with it.
+    pub(crate) fn own_data(&self) -> Vec<String> {
+        let own = self.volumes.iter().filter(|volume| volume.name.is_none() && volume.id.is_none());
+        let mut data =
+            Vec::from_iter(own.map(|volume| format!("the data in its volume {:?}", volume.mount_path)));
+        data.push("the data in its file system and in any volume that its image declares".to_owned());
+        data
+    }
+
     /// Returns the cause of its problem, if it has one.
     pub(crate) fn cause(&self) -> Option<&str> {
         self.problem.as_ref().map(|problem| problem.cause.as_str())
@@ -163,6 +186,8 @@ pub(crate) struct Rollout {
 #[derive(Debug, Deserialize)]
 pub(crate) struct Port {
     pub(crate) container_port: u32,
+    #[serde(default)]
+    pub(crate) host_port: u32,
     pub(crate) protocol: String,
     /// `host:port` of each replica that runs.
     #[serde(default)]

@@ -1,12 +1,13 @@
 //! `jeroboam container logs`
 
 use std::{
-    io::{ErrorKind, Write as _},
+    io::{ErrorKind, IsTerminal as _, Write as _},
     time::Duration,
 };
 
 use clap::Args;
 use jiff::{SignedDuration, Timestamp, ZonedDateTime};
+use openstack_client::BodyStream;
 use serde::Deserialize;
 
 use super::Client;
@@ -81,22 +82,103 @@ impl Logs {
         let request = request.query("tail", self.tail).query("replica", self.replica);
         let request = request.query("since", self.since).query("timestamps", self.timestamps.then_some(true));
         if self.follow {
-            client.api.block_on(follow(client, request)).map(drop)
-        } else {
-            client.print_field(&request, "output")
+            return client.api.block_on(follow(client, request)).map(drop);
+        }
+        if !client.output.json {
+            match client.api.block_on(print(
+                client,
+                &request.clone().query("stream", Some(true)),
+                Sink::Output,
+            )) {
+                // An older or a busy member still returns the newest part.
+                Ok(None) => {}
+                printed => return printed.map(drop),
+            }
+        }
+        client.print_field(&request, "output")
+    }
+}
+
+/// The place where lines are printed.
+#[derive(Clone, Copy)]
+enum Sink {
+    Output,
+    Errors,
+}
+
+impl Sink {
+    fn write(self, text: &str) -> std::io::Result<()> {
+        match self {
+            Self::Output => {
+                std::io::stdout().write_all(text.as_bytes()).and_then(|()| std::io::stdout().flush())
+            }
+            Self::Errors => std::io::stderr().write_all(text.as_bytes()),
         }
     }
 }
 
-pub(super) async fn follow(client: &Client, request: Request) -> Result<End, Error> {
+/// Follows both of the container's outputs on standard output.
+async fn follow(client: &Client, request: Request) -> Result<End, Error> {
     let request = request.query("follow", Some(true));
+    let body = client.api.open(&request).await?;
+    relay(client, &request, body, Sink::Output).await
+}
+
+/// Follows each of the container's outputs on that of this process.
+pub(super) async fn follow_apart(client: &Client, request: Request) -> Result<End, Error> {
+    // Only one stream keeps the order of the lines.
+    let is_one_screen = std::io::stdout().is_terminal() && std::io::stderr().is_terminal();
+    if is_one_screen || client.output.json {
+        return follow(client, request).await;
+    }
+    let of = |output| request.clone().query("follow", Some(true)).query("output", Some(output));
+    let (of_output, of_errors) = (of("stdout"), of("stderr"));
+    let (Some(output), Some(errors)) = tokio::try_join!(open(client, &of_output), open(client, &of_errors))?
+    else {
+        note!("jeroboam: warning: the member cannot keep the two outputs apart");
+        return follow(client, request).await;
+    };
+    let errors = async {
+        relay(client, &of_errors, errors, Sink::Errors).await?;
+        Ok::<_, Error>(())
+    };
+    let output = relay(client, &of_output, output, Sink::Output);
+    tokio::pin!(errors, output);
+    tokio::select! {
+        end = &mut output => match end? {
+            End::Exited => errors.await.map(|()| End::Exited),
+            End::ClosedPipe => Ok(End::ClosedPipe),
+        },
+        ended = &mut errors => match ended {
+            Ok(()) => output.await,
+            Err(error) => Err(error),
+        },
+    }
+}
+
+/// Returns `None` if the member refuses the stream, as an older one does for a parameter that it lacks.
+async fn open(client: &Client, request: &Request) -> Result<Option<BodyStream>, Error> {
+    match client.api.try_open(request, true).await {
+        Ok(opened) => Ok(opened.ok()),
+        Err(Error::Refused(_)) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Prints a stream to its end, unless the member refuses it.
+async fn print(client: &Client, request: &Request, sink: Sink) -> Result<Option<End>, Error> {
+    let Some(body) = open(client, request).await? else { return Ok(None) };
+    relay(client, request, body, sink).await.map(Some)
+}
+
+/// Prints the lines of `body`, and sends its request again whenever the stream breaks off.
+async fn relay(client: &Client, request: &Request, mut body: BodyStream, sink: Sink) -> Result<End, Error> {
     let mut after = None;
     let mut empty_streams = 0;
     let mut has_warned = false;
     while empty_streams < MAX_EMPTY_STREAMS {
         empty_streams += 1;
-        let resumed = request.clone().query("after", after.as_ref());
-        let mut events = Events::new(client.api.open(&resumed).await?);
+        let mut events = Events::new(body);
         while let Some(mut event) = events.next().await {
             after = event.id.take().or(after);
             let text = match event.name.as_str() {
@@ -116,12 +198,14 @@ pub(super) async fn follow(client: &Client, request: Request) -> Result<End, Err
                      `container exec` keeps them"
                 );
             }
-            match std::io::stdout().write_all(text.as_bytes()).and_then(|()| std::io::stdout().flush()) {
+            match sink.write(&text) {
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(End::ClosedPipe),
                 result => result.map_err(Error::system("standard output"))?,
             }
         }
+        drop(events);
         tokio::time::sleep(RECONNECT_PAUSE).await;
+        body = client.api.open(&request.clone().query("after", after.as_ref())).await?;
     }
     Err(Error::Unreachable("the stream of the logs keeps breaking off".to_owned()))
 }

@@ -187,6 +187,9 @@ impl Client {
         let Some(text) = object.get(field).and_then(Value::as_str) else {
             return Err(invalid_response(&format!("{field} is missing")));
         };
+        if object["truncated"] == true {
+            note!("jeroboam: warning: this is only the newest part of the output");
+        }
         self.output.print(&object, text)
     }
 

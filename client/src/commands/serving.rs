@@ -39,6 +39,9 @@ pub(super) struct Serving {
     /// The time after a start in which failures do not count
     #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
     health_start_period: Option<u64>,
+    /// The time between SIGTERM and SIGKILL when a replica is stopped or replaced, up to 5m [default: 10s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_seconds)]
+    stop_timeout: Option<u64>,
     /// Pull the image as this user of its registry
     #[arg(long, value_name = "NAME", requires = "registry_password_file")]
     registry_user: Option<String>,
@@ -47,7 +50,7 @@ pub(super) struct Serving {
     registry_password_file: Option<PathBuf>,
 }
 
-fn parse_port(text: &str) -> Result<Value, String> {
+pub(super) fn parse_port(text: &str) -> Result<Value, String> {
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let (host, container) = match ports.split_once(':') {
         Some((host, container)) => (Some(host), container),
@@ -62,7 +65,7 @@ fn parse_port(text: &str) -> Result<Value, String> {
     }))
 }
 
-fn parse_seconds(text: &str) -> Result<u64, String> {
+pub(super) fn parse_seconds(text: &str) -> Result<u64, String> {
     let time = parse_duration(text)?;
     if time.subsec_nanos() != 0 {
         return Err("must be whole seconds".to_owned());
@@ -91,6 +94,7 @@ impl Serving {
         body["restart_policy"] = json!(self.restart);
         body["replicas"] = json!(self.replicas);
         body["health_check"] = if has_health_flag { health_check } else { Value::Null };
+        body["stop_timeout"] = json!(self.stop_timeout);
         body["registry"] = registry;
         Ok(())
     }

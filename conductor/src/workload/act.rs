@@ -37,12 +37,13 @@ pub(crate) async fn call_container(
         REMOVE => return home.remove(mark, container).await,
         _ => {}
     }
+    let mut notes = rollout::Notes::new();
     if matches!(operation.kind(), Kind::ContainerStart | Kind::ContainerReboot) {
-        rollout::restore(home, mark, container, pacer).await?;
+        rollout::restore(home, mark, container, pacer, &mut notes).await?;
     }
     let seen = match operation.kind() {
         kind @ (Kind::ContainerUpdate | Kind::ContainerHeal) => {
-            Box::pin(rollout::converge(home, mark, kind, container, pacer)).await?
+            Box::pin(rollout::converge(home, mark, kind, container, pacer, &mut notes)).await?
         }
         Kind::ContainerCreate => {
             let decrypted = encryption::decrypted(home.shared, container).await?;
@@ -63,7 +64,8 @@ pub(crate) async fn call_container(
         kind => return Err(Error::Refused(format!("{} does not change a container", kind.word()))),
     };
     let seen = container_observation(container, &seen);
-    Ok(Effect { external_id: seen.engine_id.clone(), seen: Some(seen), ..Effect::default() })
+    let reason = (!notes.is_empty()).then(|| Vec::from_iter(notes).join("; "));
+    Ok(Effect { external_id: seen.engine_id.clone(), seen: Some(seen), reason, ..Effect::default() })
 }
 
 /// Converts an observed container to its report.

@@ -1,6 +1,6 @@
 //! Drives an engine through the update of a container, or the creation of its lost replicas.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use drivers_core::{
     DesiredContainer, Error, Mark, ObservedContainer, Progress,
@@ -18,12 +18,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Bounds the calls to an engine that accepts changes without making them.
 const STEP_INTERVAL: Duration = Duration::from_millis(20);
 
+/// The effects of a rollout that its user must hear of.
+pub(super) type Notes = BTreeSet<String>;
+
 /// Creates the lost replicas of a container that serves, so that a start can run them.
 pub(super) async fn restore(
     home: &ContainerHost<'_>,
     mark: &Mark,
     container: &Container,
     pacer: &mut Pacer<'_>,
+    notes: &mut Notes,
 ) -> Result<(), Error> {
     let count = container.spec.replica_count();
     let is_service = container.spec.serves() && container.engine_id.is_some();
@@ -33,7 +37,7 @@ pub(super) async fn restore(
     if has_failed
         || (is_service && home.engine.container(container.id).await?.is_none_or(|seen| seen.lacks(count)))
     {
-        Box::pin(converge(home, mark, Kind::ContainerStart, container, pacer)).await?;
+        Box::pin(converge(home, mark, Kind::ContainerStart, container, pacer, notes)).await?;
     }
     Ok(())
 }
@@ -45,6 +49,7 @@ pub(super) async fn converge(
     kind: Kind,
     container: &Container,
     pacer: &mut Pacer<'_>,
+    notes: &mut Notes,
 ) -> Result<ObservedContainer, Error> {
     let mut container = encryption::decrypted(home.shared, container).await?;
     let only_heals = kind != Kind::ContainerUpdate;
@@ -77,6 +82,11 @@ pub(super) async fn converge(
             }
             Converging::Done(seen) => return Ok(*seen),
             Converging::Changed => STEP_INTERVAL,
+            Converging::Noted(note) => {
+                // A container that the engine has never had has lost nothing.
+                notes.extend(container.engine_id.is_some().then_some(note));
+                STEP_INTERVAL
+            }
             Converging::Waiting(_) if starts && !should_run(home, &container).await? => {
                 return Err(Error::State(
                     "the container was stopped before all replicas were ready".to_owned(),

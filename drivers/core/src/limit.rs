@@ -14,6 +14,8 @@ use crate::error::Error;
 pub const LOOK: Duration = Duration::from_secs(10);
 /// The time between SIGTERM and SIGKILL when a container is stopped.
 pub const GRACE: Duration = Duration::from_secs(10);
+/// The most that a container can ask for instead.
+const LONGEST_GRACE: Duration = Duration::from_secs(model::container::serving::MAX_STOP_TIMEOUT_S as u64);
 /// Timeout for pulling an image.
 pub const PULL: Duration = Duration::from_secs(300);
 /// Timeout for creating a container, including the pull.
@@ -70,7 +72,7 @@ pub const fn call(kind: Kind) -> Duration {
         | Kind::NodeGroupDelete => PROVISION,
         Kind::ContainerCreate | Kind::ContainerUpdate | Kind::ContainerHeal => CREATE,
         Kind::ContainerStart | Kind::ContainerPause | Kind::ContainerUnpause => CHANGE,
-        Kind::ContainerStop | Kind::ContainerReboot => STOP,
+        Kind::ContainerStop | Kind::ContainerReboot => STOP.saturating_add(LONGEST_GRACE),
         Kind::ContainerDelete => REMOVE,
         Kind::ContainerExecute | Kind::WorkloadExecute => EXECUTE,
         Kind::WorkloadCreate | Kind::WorkloadUpdate => CHANGE,

@@ -90,6 +90,7 @@ fn validate_create(
     {
         return refuse(Class::Invalid, "coe-unfit", message);
     }
+    ensure_stop_timeout_fits(&cluster, &command.spec)?;
     let volumes = resolve_volumes(context, &cluster, &command.spec.volumes)?;
     let ports = port::assign(context, &cluster, command, &[])?;
     let spec = ContainerSpec { volumes, ports, ..command.spec.clone() };
@@ -98,6 +99,42 @@ fn validate_create(
     operation::ensure_unused_id(context, command.operation)?;
     operation::ensure_capacity(context, &cluster)?;
     Ok((cluster, spec))
+}
+
+pub(super) fn ensure_stop_timeout_fits(cluster: &Cluster, spec: &ContainerSpec) -> Result<(), Abort> {
+    if spec.stop_timeout_s.is_some() && cluster.coe != "swarm" {
+        return refuse(
+            Class::Invalid,
+            "coe-unfit",
+            "stop_timeout needs the COE swarm; elsewhere a process has 10 s",
+        );
+    }
+    Ok(())
+}
+
+/// Returns the volumes after an update, which may have added some behind the `old` ones.
+pub(super) fn extend_volumes(
+    context: &Context<'_>,
+    cluster: &Cluster,
+    old: &[Volume],
+    new: &[Volume],
+) -> Result<Vec<Volume>, Abort> {
+    if old == new {
+        return Ok(new.to_vec());
+    }
+    if !new.starts_with(old) || crate::version::of(&context.meta) < crate::version::CONTAINER_OPTIONS {
+        return refuse(Class::Invalid, "volumes-fixed", Message::VolumesImmutable);
+    }
+    let unfit = "a volume can be added only with the COE swarm, and not with Cinder; create another container, and \
+                 copy the data to it before you delete this one";
+    if cluster.coe != "swarm" || old.iter().any(Volume::is_attached) {
+        return refuse(Class::Invalid, "coe-unfit", unfit);
+    }
+    let added = resolve_volumes(context, cluster, new)?.split_off(old.len());
+    if added.iter().any(Volume::is_attached) {
+        return refuse(Class::Invalid, "coe-unfit", unfit);
+    }
+    Ok([old, &added].concat())
 }
 
 /// Returns why Marathon cannot run a container.

@@ -117,7 +117,7 @@ pub struct ContainerSpec {
     /// The environment; empty while it is in the envelope.
     #[prost(btree_map = "string, string", tag = "5")]
     pub environment: BTreeMap<String, String>,
-    /// The volumes, which are fixed at creation.
+    /// The volumes. An update can only add further ones.
     #[prost(message, repeated, tag = "130")]
     pub volumes: Vec<Volume>,
     /// The published ports.
@@ -154,6 +154,9 @@ pub struct ContainerSpec {
     /// The spec that a rollback restores. Its confidential parts are in this spec's envelope.
     #[prost(message, optional, boxed, tag = "254")]
     pub previous: Option<Box<ContainerSpec>>,
+    /// The seconds between SIGTERM and SIGKILL, if its user has chosen them.
+    #[prost(uint32, optional, tag = "280")]
+    pub stop_timeout_s: Option<u32>,
 }
 
 impl ContainerSpec {
@@ -175,6 +178,12 @@ impl ContainerSpec {
     /// Returns whether it has a restart policy, a health check or several replicas.
     fn is_supervised(&self) -> bool {
         self.restart_policy() != RestartPolicy::No || self.health_check.is_some() || self.replicas.is_some()
+    }
+
+    /// Returns whether its process is meant to run until it is stopped, unlike that of a job.
+    pub fn is_service(&self) -> bool {
+        let has_users = !self.ports.is_empty() || self.health_check.is_some() || self.replicas.is_some();
+        has_users || self.restart_policy() == RestartPolicy::Always
     }
 
     /// Returns whether it has a field of cluster version 15.

@@ -3,7 +3,7 @@
 
 use super::{
     Container, ContainerSpec, RestartPolicy, Wanted,
-    apply::{done, refuse_deleting, visible},
+    apply::{done, ensure_stop_timeout_fits, extend_volumes, refuse_deleting, visible},
     port, query,
 };
 use crate::{
@@ -14,7 +14,6 @@ use crate::{
     context::{Abort, CommandResult, Context, refuse, require_revision},
     event::EventDraft,
     id::{ContainerId, OperationId},
-    message::Message,
     operation::{self, Kind, Request, end::supersede},
     outcome::Class,
     ownership, record,
@@ -106,12 +105,11 @@ pub(crate) fn update(context: &mut Context<'_>, command: &ContainerRollout) -> C
     let previous = visible(context, target.id)?;
     let cluster = admit(context, &previous, target.operation)?;
     require_revision(*expected_revision, previous.revision)?;
-    if previous.spec.volumes != target.spec.volumes {
-        return refuse(Class::Invalid, "volumes-fixed", Message::VolumesImmutable);
-    }
+    let volumes = extend_volumes(context, &cluster, &previous.spec.volumes, &target.spec.volumes)?;
+    ensure_stop_timeout_fits(&cluster, &target.spec)?;
     let own = [&previous.spec.ports[..], &previous.reserved_ports].concat();
     let ports = port::assign(context, &cluster, target, &own)?;
-    let spec = ContainerSpec { ports, ..target.spec.clone() };
+    let spec = ContainerSpec { volumes, ports, ..target.spec.clone() };
     weight::ensure_fits(context, cluster.id, spec.weight(), previous.spec.weight())?;
     envelope::validate_key(context, cluster.id, target.data_key.as_ref())?;
     envelope::keep_key(context, cluster.id, target.data_key.as_ref())?;

@@ -7,6 +7,9 @@ use prost::Message;
 /// The most replicas of a container.
 pub const MAX_REPLICAS: u32 = 32;
 
+/// The longest time between SIGTERM and SIGKILL, in seconds.
+pub const MAX_STOP_TIMEOUT_S: u32 = 300;
+
 /// When the engine starts a container again after its process has exited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, prost::Enumeration)]
 #[repr(i32)]

@@ -16,7 +16,7 @@ use super::{
     outcome::Ended,
     serving,
     spec::{self, COMMAND_MAX},
-    state::{Problem, Rollout, State},
+    state::{self, Problem, Rollout, State},
     update, volume,
 };
 use crate::{
@@ -37,9 +37,9 @@ use crate::{
 const COLLECTION: &str = "containers";
 
 const PATCH: Rules = Rules {
-    internal: &["bay_uuid", "status", "volumes"],
+    internal: &["bay_uuid", "status"],
     fixed: &["image"],
-    dictionaries: &["environment", "ports", "health_check", "registry"],
+    dictionaries: &["environment", "ports", "health_check", "registry", "volumes"],
 };
 
 #[derive(Serialize, JsonSchema)]
@@ -54,6 +54,8 @@ pub(crate) struct ContainerRow<'a> {
     #[schemars(with = "String")]
     status_reason: Option<&'a str>,
     state: State,
+    /// The state that its user has asked for: `created`, `running`, `stopped`, `paused` or `deleted`.
+    wanted: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Problem<'a>")]
     problem: Option<Problem<'a>>,
@@ -90,6 +92,7 @@ impl<'a> ContainerRow<'a> {
             status: container.status().word(),
             status_reason: container.status_reason.as_deref(),
             state: State::of(container),
+            wanted: state::word(container.wanted()),
             problem: Problem::of(container),
             rollout: Rollout::of(container),
             entrypoint: spec.entrypoint.as_deref(),
@@ -159,7 +162,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<ContainerResponse<'sta
 /// Reads the cluster and the spec of a new container.
 fn read_new(fields: &mut Fields) -> (String, ContainerSpec) {
     fields.read_only(&["links", "created_at", "updated_at", "project_id", "user_id"]);
-    fields.ignore(&["uuid", "status", "status_reason", "state", "problem", "exit_code"]);
+    fields.ignore(&["uuid", "status", "status_reason", "state", "wanted", "problem", "exit_code"]);
     let cluster =
         if fields.has("cluster_uuid") && !fields.has("bay_uuid") { "cluster_uuid" } else { "bay_uuid" };
     let spec = ContainerSpec { volumes: volume::read(fields), ..ContainerSpec::default() };
@@ -183,6 +186,7 @@ pub(crate) async fn create(call: &Call<'_>) -> Result<CreatedOrPreviewed<Contain
     let mut fields = call.fields()?;
     let (cluster, spec) = read_new(&mut fields);
     fields.finish()?;
+    spec::warn_of_name(call, &spec.name);
     let created = operations::create(call, &cluster, spec).await?;
     if call.options.dry_run {
         return reply(call, &created.container).map(Either::Right);
@@ -196,6 +200,9 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<Reply<ContainerResponse<'s
     let force = call.query.flag("force")?.unwrap_or(false);
     let change = |old: &Container| {
         let patched = spec::patched(&old.spec, &call.body, &PATCH)?;
+        if patched.name != old.spec.name {
+            spec::warn_of_name(call, &patched.name);
+        }
         Ok(update::versioned(call, &old.spec, patched, force))
     };
     let changed = update::store(call, call.param(0), change)
@@ -266,6 +273,9 @@ pub(crate) async fn unpause(call: &Call<'_>) -> Result<DoneOrInProgress, Error> 
 #[schemars(inline)]
 pub(crate) struct Output {
     pub(crate) output: String,
+    /// Present if this is only the newest part.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) truncated: bool,
 }
 
 /// Reads the command to execute from the query, a form or a JSON body.

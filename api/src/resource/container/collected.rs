@@ -79,6 +79,10 @@ impl Collected {
         if self.shortened { SHORTENED.to_owned() + &text } else { text }
     }
 
+    pub(crate) fn logs(&self) -> super::classic::Output {
+        super::classic::Output { output: self.text(), truncated: self.tail().len() < self.received }
+    }
+
     /// Returns the result of a command, which says how the text differs from its output.
     pub(super) fn executed(&self, exit_code: Option<i64>) -> Executed {
         let tail = self.tail();

@@ -1,4 +1,5 @@
-//! `GET /v1/containers/{container}/logs`: the output so far, or with `follow` as server-sent events.
+//! `GET /v1/containers/{container}/logs`: the newest output so far, or with `follow` or `stream` all of it as
+//! server-sent events.
 //!
 //! Each event's ID is a position in the engine's log, so a client resumes at any member without losing or
 //! repeating a line.
@@ -79,7 +80,7 @@ fn parse_since(text: &str) -> Result<u32, Error> {
     })
 }
 
-/// `GET /v1/containers/{container}/logs?tail=&follow=&replica=&after=&since=&timestamps=`
+/// `GET /v1/containers/{container}/logs?tail=&follow=&stream=&output=&replica=&after=&since=&timestamps=`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<Raw<EventStream>>>, Error> {
     call.allow_any(RULE)?;
     let tail = call.query.number("tail", 0..=u32::MAX)?;
@@ -87,13 +88,21 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
     let replica = call.query.number("replica", 1..=MAX_REPLICAS)?.map_or(0, |number| number - 1);
     let since = call.query.get("since").map(parse_since).transpose()?;
     let timestamps = call.query.flag("timestamps")?.unwrap_or(false);
-    if !follow && call.query.get("after").is_some() {
-        return Err(Error::invalid("after needs follow=true"));
+    let is_relayed = call.query.flag("stream")?.unwrap_or(false);
+    let only = call.query.get("output");
+    if only.is_some_and(|only| !["stdout", "stderr"].contains(&only)) {
+        return Err(Error::invalid("output must be stdout or stderr"));
+    }
+    if !follow && !is_relayed && call.query.get("after").is_some() {
+        return Err(Error::invalid("after needs follow=true or stream=true"));
     }
     let reading = call.read().await?;
     let container = operations::find(call, &*reading.view, call.param(0), RULE)?;
     if follow || replica > 0 || since.is_some() {
         relay::require_upgrade(&*reading.view)?;
+    }
+    if is_relayed {
+        relay::require_version(&*reading.view, model::version::CONTAINER_OPTIONS)?;
     }
     drop(reading);
     let request = LogsRequest {
@@ -103,14 +112,16 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
         replica,
         since,
         timestamps,
-        ..LogsRequest::default()
+        is_relayed,
+        no_stdout: only == Some("stderr"),
+        no_stderr: only == Some("stdout"),
     };
-    if !follow {
+    if !follow && !is_relayed {
         let output = owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?;
         let collected = owner::collect(call, output).await?;
         return match &collected.ended {
             Some(ended) if ended.reason.is_some() => Err(fault::of_stream(ended)),
-            _ => Reply::json(&Output { output: collected.text() }).map(Either::Left),
+            _ => Reply::json(&collected.logs()).map(Either::Left),
         };
     }
 

@@ -5,7 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use model::container::{
     Container, ContainerSpec, HealthCheck, Port, RegistryLogin, RestartPolicy,
     port::MAX_PORTS,
-    serving::{Endpoint, MAX_REPLICAS},
+    serving::{Endpoint, MAX_REPLICAS, MAX_STOP_TIMEOUT_S},
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -39,6 +39,10 @@ pub(super) struct ServingResponse<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "u32")]
     running_replicas: Option<u32>,
+    /// The seconds between SIGTERM and SIGKILL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "u32")]
+    stop_timeout: Option<u32>,
     /// The password is never returned.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
@@ -113,6 +117,7 @@ impl<'a> From<&'a Container> for ServingResponse<'a> {
             health: serving.and_then(|serving| serving.health.map(|_| serving.health().word())),
             replicas: spec.replicas,
             running_replicas: spec.replicas.map(|_| serving.map_or(0, |serving| serving.running)),
+            stop_timeout: spec.stop_timeout_s,
             registry_username: spec.registry.as_ref().map(|login| login.username.as_str()),
             exit_code: container.exit_code,
         }
@@ -120,7 +125,7 @@ impl<'a> From<&'a Container> for ServingResponse<'a> {
 }
 
 /// Returns the fields as a patch finds them. The login is left out, because its password is never shown.
-pub(super) fn document(spec: &ContainerSpec) -> [(&'static str, Value); 5] {
+pub(super) fn document(spec: &ContainerSpec) -> [(&'static str, Value); 6] {
     let number = |number: u32| Value::Integer(number.into());
     let port = |port: &Port| {
         Value::Map(vec![
@@ -144,6 +149,7 @@ pub(super) fn document(spec: &ContainerSpec) -> [(&'static str, Value); 5] {
         ("restart_policy", Value::text(Some(spec.restart_policy().word()))),
         ("health_check", check),
         ("replicas", Value::number(spec.replicas)),
+        ("stop_timeout", Value::number(spec.stop_timeout_s)),
         ("registry", Value::Null),
     ]
 }
@@ -165,6 +171,7 @@ pub(super) fn read(fields: &mut Fields, spec: ContainerSpec) -> ContainerSpec {
         restart_policy: restart_policy.into(),
         health_check: fields.object("health_check", read_health_check),
         replicas,
+        stop_timeout_s: fields.exact_integer("stop_timeout", 1, MAX_STOP_TIMEOUT_S).some(),
         registry: fields.object("registry", read_login),
         ..spec
     }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use model::container::ContainerSpec;
 
-use super::serving;
+use super::{serving, volume};
 use crate::{
     error::Error,
     rest::{
+        call::Call,
         decode::{Fields, Object, Value},
         patch::{self, Rules},
     },
@@ -42,6 +43,15 @@ pub(super) fn read(fields: &mut Fields, others: ContainerSpec) -> ContainerSpec 
         memory,
         environment: fields.dictionary("environment").or(BTreeMap::new()),
         ..others
+    }
+}
+
+/// The engines give a container no such alias, because a name with a dot could hide a host of the internet.
+pub(super) fn warn_of_name(call: &Call<'_>, name: &str) {
+    if name.len() > 63 || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
+        call.warn(
+            "other containers cannot reach it by this name, which needs up to 63 letters, digits, - and _",
+        );
     }
 }
 
@@ -87,6 +97,7 @@ fn document(spec: &ContainerSpec) -> Object {
         ("user", Value::text(spec.user.as_deref())),
         ("cpus", Value::text(cpus(spec).as_deref())),
         ("environment", Value::Map(environment)),
+        ("volumes", volume::document(&spec.volumes)),
     ];
     fields.into_iter().chain(serving::document(spec)).map(|(name, value)| (name.to_owned(), value)).collect()
 }
@@ -95,7 +106,8 @@ fn document(spec: &ContainerSpec) -> Object {
 pub(super) fn patched(spec: &ContainerSpec, body: &[u8], rules: &Rules) -> Result<ContainerSpec, Error> {
     let mut named = Vec::new();
     let mut fields = patch::apply_noting(document(spec), body, rules, &mut named)?;
-    let new = read(&mut fields, spec.clone());
+    let volumes = volume::read_changed(&mut fields, &spec.volumes);
+    let new = read(&mut fields, ContainerSpec { volumes, ..spec.clone() });
     let mut new = serving::read(&mut fields, new);
     fields.finish()?;
     if !named.iter().any(|name| name == "registry") {

@@ -25,6 +25,16 @@ pub(super) enum State {
     Unknown,
 }
 
+pub(super) const fn word(wanted: Wanted) -> &'static str {
+    match wanted {
+        Wanted::Created => "created",
+        Wanted::Running => "running",
+        Wanted::Stopped => "stopped",
+        Wanted::Paused => "paused",
+        Wanted::Deleted => "deleted",
+    }
+}
+
 impl State {
     pub(super) fn of(container: &Container) -> Self {
         // A stop ends the process with a signal, which is no failure.
@@ -92,7 +102,13 @@ impl<'a> Problem<'a> {
             return Some(Self { cause, remedy });
         }
         let reason = container.status_reason.as_deref();
+        // Without an exit code, a start is only accepted and not yet made.
+        let has_ended = container.wanted() == Wanted::Running && container.exit_code.is_some();
         let (cause, remedy) = match State::of(container) {
+            State::Stopped if has_ended && container.spec.is_service() => (
+                "its process has ended, although nobody has stopped it",
+                "Read its logs, and start it. With the restart policy always, it returns by itself.",
+            ),
             State::Created
             | State::Running
             | State::Starting
@@ -108,8 +124,8 @@ impl<'a> Problem<'a> {
             ),
             State::Restarting | State::Failed => (
                 "its process has ended",
-                "Read its logs, and update its command, environment or memory limit. Mesos has neither logs \
-                 nor updates: create another container there.",
+                "Read its logs, check the containers that it needs, and update its command, environment or memory \
+                 limit. Mesos has neither logs nor updates: create another container there.",
             ),
             State::Error => (
                 "the engine cannot run it",
@@ -140,7 +156,7 @@ mod tests {
             (Wanted::Running, Running, 2, Some(ContainerHealth::Unhealthy), None, (State::Unhealthy, true)),
             (Wanted::Running, Running, 1, None, None, (State::Degraded, true)),
             (Wanted::Running, Running, 0, None, None, (State::Restarting, true)),
-            (Wanted::Running, Stopped, 0, None, Some(0), (State::Stopped, false)),
+            (Wanted::Running, Stopped, 0, None, Some(0), (State::Stopped, true)),
             (Wanted::Running, Stopped, 0, None, Some(137), (State::Failed, true)),
             (Wanted::Stopped, Stopped, 0, None, Some(137), (State::Stopped, false)),
             (Wanted::Created, Unknown, 0, None, None, (State::Creating, false)),

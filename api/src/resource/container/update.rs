@@ -61,7 +61,7 @@ pub(super) fn versioned(
     ContainerSpec { version: call.app.handle.platform().rng.number(), ..spec }
 }
 
-/// Returns the spec before the last update, with the present name and number of replicas.
+/// Returns the spec before the last update, with the present name, volumes and number of replicas.
 pub(super) fn rolled_back(container: &Container) -> Result<ContainerSpec, Error> {
     let spec = &container.spec;
     let previous = spec
@@ -74,7 +74,11 @@ pub(super) fn rolled_back(container: &Container) -> Result<ContainerSpec, Error>
         (Some(_), Some(present)) if is_same_host => Some(present.clone()),
         (earlier, _) => earlier.clone(),
     };
-    Ok(ContainerSpec { name: spec.name.clone(), replicas: spec.replicas, registry, ..*previous })
+    // A volume that the update has added may have data by now. No replica has had this combination.
+    let version =
+        if previous.volumes == spec.volumes { previous.version } else { spec.version.wrapping_add(1) };
+    let ContainerSpec { name, replicas, volumes, .. } = spec.clone();
+    Ok(ContainerSpec { name, replicas, volumes, registry, version, ..*previous })
 }
 
 /// Returns the last spec of another version that all replicas have reached.
@@ -139,7 +143,9 @@ fn command(
     let cluster = cluster::query::by_id(view, old.cluster)?
         .ok_or_else(|| Error::missing("the container's cluster has been deleted"))?;
     let operation = OperationId::new(call.uuid());
-    let timeout_ms = timeout_ms(&spec, spec.replica_count().max(old.spec.replica_count()));
+    let replicas = spec.replica_count().max(old.spec.replica_count());
+    let stopping_ms = u64::from(replicas) * u64::from(old.spec.stop_timeout_s.unwrap_or(0)) * 1000;
+    let timeout_ms = timeout_ms(&spec, replicas) + stopping_ms;
     let mut target = ContainerCreate {
         id,
         cluster: cluster.id,

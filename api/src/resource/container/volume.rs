@@ -4,7 +4,7 @@ use model::container::{Volume, volume};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::rest::decode::Fields;
+use crate::rest::decode::{Fields, Value};
 
 /// The longest accepted id. The model validates its format.
 const ID_MAX: usize = 64;
@@ -38,6 +38,37 @@ impl<'a> From<&'a Volume> for VolumeResponse<'a> {
 /// Reads `volumes`. The model validates the combination.
 pub(super) fn read(fields: &mut Fields) -> Vec<Volume> {
     fields.objects("volumes", volume::MOST, read_one).or(Vec::new())
+}
+
+/// Returns `volumes` as a patch finds it.
+pub(super) fn document(volumes: &[Volume]) -> Value {
+    let object = |volume: &Volume| {
+        let fields = [
+            ("mount_path", Value::Text(volume.mount_path.clone())),
+            ("read_only", Value::Text(volume.read_only.to_string())),
+            ("name", Value::text(volume.name.as_deref())),
+            ("size", Value::number(volume.size)),
+            ("id", Value::text(volume.id.as_deref())),
+            ("type", Value::text(volume.volume_type.as_deref())),
+        ];
+        let given = fields.into_iter().filter(|(_, value)| *value != Value::Null);
+        Value::Map(given.map(|(name, value)| (name.to_owned(), value)).collect())
+    };
+    Value::List(volumes.iter().map(object).collect())
+}
+
+/// Reads `volumes` after a patch, which may only have added some behind the `old` ones.
+pub(super) fn read_changed(fields: &mut Fields, old: &[Volume]) -> Vec<Volume> {
+    let mut volumes = read(fields);
+    for (volume, old) in volumes.iter_mut().zip(old) {
+        volume.driver.clone_from(&old.driver);
+    }
+    if !volumes.starts_with(old) {
+        fields.add_error(
+            "volumes cannot be changed or removed, because they hold data; further ones can follow them",
+        );
+    }
+    volumes
 }
 
 fn read_one(fields: &mut Fields) -> Volume {

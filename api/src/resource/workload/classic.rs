@@ -321,7 +321,7 @@ pub(crate) async fn delete<K: KindFields>(call: &Call<'_>) -> Result<NoContent, 
 /// `GET /v1/pods/{pod}/logs?container=`
 pub(crate) async fn logs(call: &Call<'_>) -> Result<Reply<Output>, Error> {
     let output = output::logs(call, &PODS, &reference(call), call.query.get("container")).await?;
-    Reply::json(&Output { output })
+    Reply::json(&output)
 }
 
 /// `PUT /v1/pods/{pod}/execute?command=&container=`

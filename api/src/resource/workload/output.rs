@@ -25,7 +25,7 @@ pub(super) async fn logs(
     collection: &Collection,
     reference: &WorkloadRef<'_>,
     container: Option<&str>,
-) -> Result<String, Error> {
+) -> Result<crate::resource::container::classic::Output, Error> {
     call.allow_any("pod:logs")?;
     let reading = call.read().await?;
     let pod = named(call, collection, reference, &*reading.view, "pod:logs")?;
@@ -36,7 +36,7 @@ pub(super) async fn logs(
     let collected = owner::collect(call, stream).await?;
     match &collected.ended {
         Some(ended) if ended.reason.is_some() => Err(fault::of_stream(ended)),
-        _ => Ok(collected.text()),
+        _ => Ok(collected.logs()),
     }
 }
 

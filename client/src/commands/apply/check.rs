@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use http::Method;
+use http::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -13,8 +13,11 @@ use super::{
 };
 use crate::{
     Error,
-    api::{Api, Request, invalid_response},
+    api::{Api, Request, decode, invalid_response},
 };
+
+/// The API's limit for one dry run.
+const MAX_REQUESTS: usize = 1000;
 
 #[derive(Deserialize)]
 struct DryRuns {
@@ -80,9 +83,21 @@ pub(super) fn run(api: &Api, steps: &[Step], report: &mut Report) -> Result<(), 
     if steps.is_empty() {
         return Ok(());
     }
+    if steps.len() > MAX_REQUESTS {
+        let cause =
+            format!("one run can make {MAX_REQUESTS} changes, but this has {}; split the file", steps.len());
+        report.mistakes.push(Mistake { line: 1, cause });
+        return Ok(());
+    }
     let requests = Vec::from_iter(steps.iter().map(|step| step.request.to_step()));
     let request = Request::new(Method::POST, &["dry-runs"])?.json(json!({"requests": requests}));
-    let DryRuns { results } = api.fetch(&request.waits_for_engine())?;
+    let Some(response) = api.send_unless(&request.waits_for_engine(), &[StatusCode::PAYLOAD_TOO_LARGE])?
+    else {
+        let cause = "the changes are too large for one run; split the file".to_owned();
+        report.mistakes.push(Mistake { line: 1, cause });
+        return Ok(());
+    };
+    let DryRuns { results } = decode(response.body)?;
     if results.len() != steps.len() {
         return Err(invalid_response("a dry run has no result"));
     }

@@ -1,13 +1,15 @@
 //! Applies a cluster's own fields.
 
 use http::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
+    diff::entries,
     format::{CLUSTER, Change, TEMPLATE_ID},
     pass::{Pass, patch},
     project::{Live as _, Project, named},
     read::Entry,
+    target::without_nulls,
 };
 use crate::{
     Error,
@@ -19,12 +21,27 @@ use crate::{
     commands::{Resolved, progress::Progress},
 };
 
+const DEFAULT_TIMEOUT_MIN: u64 = 60;
+
 /// The cluster that node groups and containers are applied to.
 pub(super) struct Parent {
     /// The name stands for the UUID of a planned cluster.
     pub(super) uuid: String,
     /// Whether the plan has yet to create it.
     pub(super) is_planned: bool,
+    /// Its fields once its own changes are made. Groups inherit from them.
+    pub(super) fields: Value,
+    /// Its template after this run, if the project can see that.
+    pub(super) template: Option<Document<Template>>,
+}
+
+/// Returns the fields that a new cluster inherits. Without its template, the present ones count as inherited.
+fn fresh(template: Option<&Document<Template>>, live: &Value) -> Value {
+    let Some(template) = template else { return live.clone() };
+    let mut fresh = template.json.clone();
+    fresh["keypair"] = template.json["keypair_id"].clone();
+    fresh[TEMPLATE_ID] = live[TEMPLATE_ID].clone();
+    fresh
 }
 
 impl Pass<'_> {
@@ -42,21 +59,40 @@ impl Pass<'_> {
             return Err(unknown_template(reference));
         }
         self.parent = format!("template {}", template.as_ref().map_or("", |template| &template.name));
-        self.refuse_fixed(CLUSTER, entry, &live.json)?;
-        let upgrade = template.filter(|template| template.uuid != live.cluster_template_id);
-        if let Some(template) = &upgrade
+        self.refuse_fixed(
+            CLUSTER,
+            &Entry { value: without_nulls(&entry.value), ..entry.clone() },
+            &live.json,
+        )?;
+        let upgrade = template.as_ref().filter(|template| template.uuid != live.cluster_template_id);
+        if let Some(template) = upgrade
             && let Some(upgraded) = self.upgrade(entry, &live, template)?
         {
             live = upgraded;
         }
+        let entry = &self.resolve(CLUSTER, entry, &live.json, &fresh(template.as_ref(), &live.json));
+        self.refuse_fixed(CLUSTER, entry, &live.json)?;
+        self.note_timeout(entry, &live.json);
+        let mut fields = live.json.clone();
         if let Some(changes) = self.changes(CLUSTER, Change::Patch, entry, &live.json) {
             // A patch has all labels, and the inherited ones are known only after the upgrade.
             let is_unknown = self.is_dry() && upgrade.is_some() && changes["labels"].is_object();
             if !is_unknown {
                 self.submit(&live.uuid, &patch(&["clusters", &live.uuid], &changes)?)?;
             }
+            for (name, new) in entries(&changes) {
+                fields[name] = new.clone();
+            }
         }
-        Ok(Parent { uuid: live.uuid.clone(), is_planned: false })
+        Ok(Parent { uuid: live.uuid.clone(), is_planned: false, fields, template })
+    }
+
+    /// The timeout matters only at creation, so another one is no mistake.
+    fn note_timeout(&mut self, entry: &Entry, live: &Value) {
+        let minutes = |cluster: &Value| cluster["create_timeout"].as_u64().unwrap_or(DEFAULT_TIMEOUT_MIN);
+        if minutes(&entry.value) != minutes(live) {
+            self.note_kept("create_timeout, unlike a new one");
+        }
     }
 
     /// Returns the upgraded cluster, except in a dry pass.
@@ -107,16 +143,17 @@ impl Pass<'_> {
         let mut body = self.creation(entry, &[])?;
         body[TEMPLATE_ID] = json!(template.uuid);
         body["merge_labels"] = (body["merge_labels"] != false).into();
-        let request = Request::new(Method::POST, &["clusters"])?.json(body);
+        let request = Request::new(Method::POST, &["clusters"])?.json(body.clone());
+        let template = Some(template);
         if self.defer(&request) {
-            return Ok(Parent { uuid: entry.name().to_owned(), is_planned: true });
+            return Ok(Parent { uuid: entry.name().to_owned(), is_planned: true, fields: body, template });
         }
         let created = Resolved { name: printable(entry.name()), index: 0, ..self.client.resolve(&request)? };
         self.yield_to_earlier("clusters", &Project::read(api)?.clusters, &created.uuid)?;
         Progress::new(api, &created, self.flags.timeout).of_request(&request)?;
         // The wait also ends if the cluster has been deleted meanwhile.
-        api.send(&Request::get(&["clusters", &created.uuid])?)?;
-        Ok(Parent { uuid: created.uuid, is_planned: false })
+        let fields = api.fetch(&Request::get(&["clusters", &created.uuid])?)?;
+        Ok(Parent { uuid: created.uuid, is_planned: false, fields, template })
     }
 }
 

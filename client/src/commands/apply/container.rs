@@ -11,10 +11,12 @@ use serde_json::{Value, json};
 
 use super::{
     cluster::Parent,
+    diff::items,
     format::{CONTAINER, Change},
     pass::{Pass, patch},
     project::{self, Live as _, named},
     read::Entry,
+    target::without_nulls,
 };
 use crate::{
     Error,
@@ -24,15 +26,14 @@ use crate::{
         printable,
     },
     commands::{
-        container::{
-            await_creation, perform,
-            update::{await_rollout, keep_omitted},
-        },
+        container::{await_creation, perform, update::await_rollout},
         events::POLL,
     },
 };
 
 const CONTAINERS: &str = "containers";
+/// The host ports that the API chooses from.
+const ASSIGNED_PORTS: Range<u32> = 30_000..32_768;
 /// The time for which a new container without a health check must run, as in an update.
 const SETTLE: Duration = Duration::from_secs(5);
 /// The name of the container that tries an image. The next `--prune` deletes one that an interrupted run has
@@ -99,9 +100,9 @@ impl Claims {
 
 /// Returns whether any of these containers names a host port or a Cinder volume of `one`.
 fn competes<'a>(one: &Value, others: impl IntoIterator<Item = &'a Value>) -> Result<bool, Error> {
-    let claims: Claims = decode(one.clone())?;
+    let claims: Claims = decode(without_nulls(one))?;
     for other in others {
-        if claims.overlap(&decode(other.clone())?) {
+        if claims.overlap(&decode(without_nulls(other))?) {
             return Ok(true);
         }
     }
@@ -114,6 +115,10 @@ impl Pass<'_> {
         let wanted = parent.children(CONTAINERS);
         let containers =
             if cluster.is_planned { Vec::new() } else { project::containers(api, &cluster.uuid)? };
+        if !self.flags.prune {
+            let names = containers.iter().map(|live| live.name.clone()).collect();
+            self.note_unlisted(parent, CONTAINERS, names, "--prune deletes them");
+        }
         // A pruned container that is no obstacle keeps its data until its successors run.
         let mut obstacles = Vec::new();
         let mut others = Vec::new();
@@ -186,7 +191,7 @@ impl Pass<'_> {
 
     fn delete_container(&mut self, parent: &Entry, live: &Container) -> Result<(), Error> {
         self.visit(subject(parent, &printable(&live.name)), parent, |pass| {
-            let is_approved = pass.deletion(&live.uuid, &live.volumes);
+            let is_approved = pass.deletion(&live.uuid, &live.own_data());
             if is_approved && !pass.defer(&deletion(live)?) {
                 pass.remove(live)?;
             }
@@ -213,29 +218,65 @@ impl Pass<'_> {
         Ok(())
     }
 
+    /// A host port that the file has dropped stays, because the API keeps the address of a port in an update.
+    fn note_host_ports(&mut self, entry: &Entry, live: &Container) {
+        let is_omitted = |port: &Value| port["host_port"].is_null();
+        let omitted = Vec::from_iter(items(&entry.value["ports"]).iter().filter(|port| is_omitted(port)));
+        for port in live.ports.iter().filter(|port| !ASSIGNED_PORTS.contains(&port.host_port)) {
+            if omitted.iter().any(|given| given["container_port"] == port.container_port) {
+                let remedy = "for another, give it, or apply once without that port";
+                self.note_kept(&format!("ports.host_port {}, unlike a new one; {remedy}", port.host_port));
+            }
+        }
+    }
+
+    /// Shows the changes of a container's settings, and returns them.
+    fn container_changes(
+        &mut self,
+        given: &Entry,
+        live: &Document<Container>,
+    ) -> Result<Option<Value>, Error> {
+        let entry = self.resolve(CONTAINER, given, &live.json, &json!({"image": live.image}));
+        self.note_host_ports(&entry, live);
+        let mut changes = self.changes(CONTAINER, Change::Patch, &entry, &live.json);
+        if let Some(volumes) = self.added_volumes(given, &live.json)? {
+            changes.get_or_insert_with(|| json!({}))["volumes"] = volumes;
+        }
+        Ok(changes)
+    }
+
+    /// Adds a start to the plan.
+    fn show_start(&mut self, entry: &Entry, live: &Container) {
+        // The file has no such field, so errors stay with the line of the first change.
+        let line = self.line;
+        self.show(entry, "state", &json!(live.state), &json!("running"));
+        self.line = line;
+    }
+
     fn update_container(&mut self, entry: &Entry, live: &Document<Container>) -> Result<(), Error> {
-        if self.is_dry() && matches!(live.state.as_str(), "stopped" | "paused") {
+        let has_ended = live.state == "stopped" && live.wanted.as_deref() == Some("running");
+        if self.is_dry() && matches!(live.state.as_str(), "stopped" | "paused") && !has_ended {
             note!("jeroboam: warning: container {} is {}, and is left so", printable(&live.name), live.state);
         }
-        self.refuse_fixed(CONTAINER, entry, &live.json)?;
         // A container that has vanished, or could not be created or started, is replaced even without a
         // change.
         let is_broken = live.state == "error";
-        let mut changes = match self.changes(CONTAINER, Change::Patch, entry, &live.json) {
+        let mut changes = match self.container_changes(entry, live)? {
             Some(changes) => changes,
             None if is_broken => json!({}),
+            None if live.state == "created" || live.is_ended_service() => return self.resume(entry, live),
             None => return self.check_unchanged(live),
         };
         self.note_problem(live.problem());
         let needs_start = is_broken || matches!(live.state.as_str(), "creating" | "created");
         if needs_start {
-            // The file has no such field, so errors stay with the line of the first change.
-            let line = self.line;
-            self.show(entry, "state", &json!(live.state), &json!("running"));
-            self.line = line;
+            self.show_start(entry, live);
         }
-        if let Some(check) = changes.get_mut("health_check") {
-            keep_omitted(check, &live.json["health_check"]);
+        if has_ended || live.state == "failed" {
+            self.explain("it has ended, and runs again");
+        }
+        if is_broken && !live.volumes.is_empty() {
+            self.explain("a volume that the engine has lost starts empty");
         }
         // A password cannot be compared, and a new image may need the file's.
         if entry.value["registry"]["password"].is_string() {
@@ -259,6 +300,13 @@ impl Pass<'_> {
         Ok(())
     }
 
+    /// Starts a container that an interrupted run has created, or a service that nobody has stopped.
+    fn resume(&mut self, entry: &Entry, live: &Container) -> Result<(), Error> {
+        self.note_problem(live.problem());
+        self.show_start(entry, live);
+        if self.is_dry() { Ok(()) } else { self.start_container(live) }
+    }
+
     /// The record matches as soon as an interrupted run's update is accepted. Until its end, a replica may be
     /// down.
     fn check_unchanged(&mut self, live: &Container) -> Result<(), Error> {
@@ -274,6 +322,7 @@ impl Pass<'_> {
         let api = &self.client.api;
         let mut body = self.creation(entry, &["image"])?;
         self.check_quotes(entry, &body)?;
+        self.check_volumes(entry, items(&body["volumes"]))?;
         body["cluster_uuid"] = json!(cluster);
         let request = Request::new(Method::POST, &[CONTAINERS])?.json(body).waits_for_engine();
         if self.defer(&request) {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::format::{Change, Field, Type};
+use super::format::{Change, Field, Omitted, Type};
 
 /// Returns the declared fields of an API's object that have a value.
 pub(super) fn declared(fields: &[Field], object: &Value) -> Value {
@@ -19,45 +19,46 @@ pub(super) fn declared(fields: &[Field], object: &Value) -> Value {
     fields.iter().filter_map(|field| Some((field.name, value(field)?))).collect()
 }
 
-/// Returns the fields that the file gives and that differ, with their new values.
+/// Returns the fields that `wanted` has and that differ, with their new values. Null unsets a field.
 pub(super) fn differences<'a>(fields: &'a [Field], wanted: &Value, live: &Value) -> Vec<(&'a Field, Value)> {
-    let mut found = Vec::new();
-    for field in fields {
-        let given = &wanted[field.name];
-        if field.change == Change::Ignored || given.is_null() {
-            continue;
-        }
-        let new = if field.name == "labels" {
-            // Labels are inherited, so the file need not have all.
-            let merged = entries(&live["labels"]).chain(entries(given));
-            merged.map(|(key, text)| (key, text.clone())).collect()
-        } else {
-            given.clone()
-        };
-        if !is_met(field, &new, &live[field.name]) {
-            found.push((field, new));
-        }
-    }
-    found
+    let compared = fields.iter().filter(|field| field.change != Change::Ignored);
+    let given = compared.filter_map(|field| Some((field, wanted.get(field.name)?.clone())));
+    given.filter(|(field, new)| !is_met(field, new, &live[field.name])).collect()
 }
 
 pub(super) fn entries(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
     value.as_object().into_iter().flatten().map(|(key, value)| (key.as_str(), value))
 }
 
-fn is_met(field: &Field, wanted: &Value, live: &Value) -> bool {
+pub(super) fn items(value: &Value) -> &[Value] {
+    value.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+/// The API leaves out an empty value and most defaults.
+fn or_default(field: &Field, value: &Value) -> Value {
+    let is_blank = value == "" && !matches!(field.kind, Type::TextOrEmpty);
+    let is_empty = value.is_null() || is_blank || *value == json!({}) || *value == json!([]);
+    if is_empty { field.default() } else { value.clone() }
+}
+
+/// Whether `live` is the object that all of `wanted` describes.
+pub(super) fn is_same(fields: &[Field], wanted: &Value, live: &Value) -> bool {
+    let mut compared = fields.iter().filter(|field| field.change != Change::Ignored);
+    compared.all(|field| is_met(field, &wanted[field.name], &live[field.name]))
+}
+
+pub(super) fn is_met(field: &Field, wanted: &Value, live: &Value) -> bool {
+    let wanted = or_default(field, wanted);
+    let live = or_default(field, live);
     match (field.kind, field.name) {
-        (Type::Object(fields), _) => differences(fields, wanted, live).is_empty(),
+        _ if wanted.is_null() => live.is_null() || field.omitted == Omitted::Assigned,
+        (Type::Object(fields), _) => !live.is_null() && is_same(fields, &wanted, &live),
         (Type::List(fields), _) => {
-            let wanted = wanted.as_array().map(Vec::as_slice).unwrap_or_default();
-            let live = live.as_array().map(Vec::as_slice).unwrap_or_default();
+            let (wanted, live) = (items(&wanted), items(&live));
             wanted.len() == live.len()
-                && wanted.iter().zip(live).all(|(wanted, live)| differences(fields, wanted, live).is_empty())
+                && wanted.iter().zip(live).all(|(wanted, live)| is_same(fields, wanted, live))
         }
-        // The API leaves these defaults out, and stores a synonym as the main word.
-        (Type::Dictionary, _) if live.is_null() => *wanted == json!({}),
-        (_, "replicas") if live.is_null() => wanted == 1,
-        (_, "restart_policy") if live.is_null() => wanted == "no",
+        // The API stores a synonym as the main word.
         (_, "restart_policy") if wanted == "unless-stopped" => live == "always",
         (_, "cpus") => wanted.as_str().map(str::parse::<f64>) == live.as_str().map(str::parse),
         _ => wanted == live,
@@ -67,11 +68,7 @@ fn is_met(field: &Field, wanted: &Value, live: &Value) -> bool {
 /// Formats the change of the field at `path`. Null stands for no value.
 pub(super) fn lines(path: &str, old: &Value, new: &Value) -> Vec<String> {
     if old.is_object() || new.is_object() {
-        let mut keys = BTreeSet::from_iter(entries(new).map(|(key, _)| key));
-        // A health check keeps the fields that the file omits.
-        if path != "health_check" {
-            keys.extend(entries(old).map(|(key, _)| key));
-        }
+        let keys = BTreeSet::from_iter(entries(new).chain(entries(old)).map(|(key, _)| key));
         return keys
             .into_iter()
             .flat_map(|key| lines(&format!("{path}.{key}"), &old[key], &new[key]))

@@ -5,15 +5,18 @@ use serde_json::{Value, json};
 
 use super::{
     diff::declared,
-    format::{CLUSTER, CONTAINER, DEFAULT_GROUP_FIELDS, DEFAULT_WORKER, Field, GROUP, TEMPLATE, TEMPLATE_ID},
+    format::{
+        CLUSTER, CONTAINER, DEFAULT_GROUP_FIELDS, DEFAULT_WORKER, Field, GROUP, TEMPLATE, TEMPLATE_ID, WHOLE,
+    },
+    nodegroup::is_autoscaled,
     project::{self, Live, Project, named},
-    write,
+    variables, write,
 };
 use crate::{
     Error, Selection,
     api::{
         Api,
-        objects::{Cluster, Document},
+        objects::{Cluster, Document, NodeGroup},
     },
     commands::Connection,
     table::print,
@@ -41,6 +44,7 @@ impl Export {
             templates.retain(|template| template.uuid == cluster.cluster_template_id);
         }
         let file = json!({
+            "version": WHOLE,
             "templates": each(&templates, |template| Ok(declared(TEMPLATE, &template.json)))?,
             "clusters": each(&clusters, |live| cluster(&client.api, &project, live))?,
         });
@@ -100,13 +104,21 @@ fn cluster(api: &Api, project: &Project, live: &Document<Cluster>) -> Result<Val
     }
     // The API shows the sum of all groups, but takes the size of the default one.
     let default_workers = named(&groups, DEFAULT_WORKER)?;
-    cluster["node_count"] = json!(default_workers.and_then(|group| group.node_count));
+    let size = |group: &NodeGroup| json!(group.node_count.filter(|_| !is_autoscaled(&live.json, group)));
+    cluster["node_count"] = default_workers.map(|group| size(group)).unwrap_or_default();
     let image = template.as_ref().and_then(|template| template.image_id.as_ref());
     let parent =
         json!({"labels": live.json["labels"], "flavor_id": live.json["flavor_id"], "image_id": image});
     let mut nodegroups = Vec::new();
-    for group in groups.iter().filter(|group| group.role != "master") {
+    for group in &groups {
         let mut fields = own(GROUP, &group.json, &parent);
+        fields["node_count"] = size(group);
+        if group.role == "master" {
+            retain(&mut fields, |key, _| ["name", "node_labels", "node_taints"].contains(&key));
+            if fields.as_object().is_some_and(|fields| fields.len() == 1) {
+                continue;
+            }
+        }
         if group.is_default {
             retain(&mut fields, |key, _| DEFAULT_GROUP_FIELDS.contains(&key));
         }
@@ -114,7 +126,9 @@ fn cluster(api: &Api, project: &Project, live: &Document<Cluster>) -> Result<Val
     }
     cluster["nodegroups"] = nodegroups.into();
     let containers = project::containers(api, &live.uuid)?;
-    cluster["containers"] = each(&containers, |container| Ok(declared(CONTAINER, &container.json)))?.into();
+    let mut containers = each(&containers, |container| Ok(declared(CONTAINER, &container.json)))?;
+    containers.iter_mut().for_each(variables::escape);
+    cluster["containers"] = containers.into();
     Ok(declared(CLUSTER, &cluster))
 }
 

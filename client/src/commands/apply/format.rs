@@ -1,9 +1,13 @@
 //! Declares the file's fields. The reader, the comparison, the export and the JSON Schema all follow this
 //! declaration.
 
+use serde_json::Value;
+
 use self::{
     Change::{Bounds, Fixed, Ignored, Patch, Resize, Upgrade},
-    Type::{Choice, Dictionary, Flag, Integer, List, Object, Text, TextOrEmpty},
+    Type::{
+        Choice, Command, Dictionary, Flag, Integer, List, Memory, Numeral, Object, Seconds, Text, TextOrEmpty,
+    },
 };
 
 pub(super) const DEFAULT_MASTER: &str = "default-master";
@@ -18,6 +22,14 @@ pub(super) const TEMPLATE_ID: &str = "cluster_template_id";
 pub(super) enum Type {
     Text,
     TextOrEmpty,
+    /// Text that may be written as a number.
+    Numeral,
+    /// A command line, or a list of its words.
+    Command,
+    /// A size with a unit.
+    Memory,
+    /// A number of seconds, or a duration with units.
+    Seconds(u32, u32),
     Choice(&'static [&'static str]),
     Integer(u32, u32),
     Flag,
@@ -38,21 +50,57 @@ pub(super) enum Change {
     Upgrade,
 }
 
+/// The value of a field that a new object's file omits, unless its parent or the server has one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Omitted {
+    Nothing,
+    Number(u32),
+    Word(&'static str),
+    False,
+    /// The server chooses it, so any value will do.
+    Assigned,
+}
+
 #[derive(Debug)]
 pub(super) struct Field {
     pub(super) name: &'static str,
     pub(super) kind: Type,
     pub(super) change: Change,
     pub(super) is_required: bool,
+    pub(super) omitted: Omitted,
+    /// False if there is no value to go back to, or if going back would delete nodes.
+    pub(super) can_unset: bool,
+}
+
+impl Field {
+    const fn or(self, omitted: Omitted) -> Self {
+        Self { omitted, ..self }
+    }
+
+    const fn lasting(self) -> Self {
+        Self { can_unset: false, ..self }
+    }
+
+    pub(super) fn default(&self) -> Value {
+        match self.omitted {
+            Omitted::Nothing | Omitted::Assigned => Value::Null,
+            Omitted::Number(number) => number.into(),
+            Omitted::Word(word) => word.into(),
+            Omitted::False => false.into(),
+        }
+    }
 }
 
 const fn field(name: &'static str, kind: Type, change: Change) -> Field {
-    Field { name, kind, change, is_required: false }
+    Field { name, kind, change, is_required: false, omitted: Omitted::Nothing, can_unset: true }
 }
 
 const fn required(name: &'static str, kind: Type) -> Field {
-    Field { name, kind, change: Fixed, is_required: true }
+    Field { is_required: true, ..field(name, kind, Fixed).lasting() }
 }
+
+/// From this version of the file on, an omitted field is unset, and `${NAME}` is a variable.
+pub(super) const WHOLE: u32 = 2;
 
 const NODES: Type = Integer(0, 100_000);
 const POSITIVE: Type = Integer(1, i32::MAX.unsigned_abs());
@@ -60,15 +108,16 @@ const PORT_NUMBER: Type = Integer(1, 65_535);
 
 pub(super) const FILE: &[Field] = &[
     field("$schema", Text, Ignored),
+    field("version", Integer(1, WHOLE), Ignored).lasting(),
     field("templates", List(TEMPLATE), Ignored),
     field("clusters", List(CLUSTER), Ignored),
 ];
 
 pub(super) const TEMPLATE: &[Field] = &[
     required("name", Text),
-    field("coe", Choice(&["kubernetes", "swarm", "swarm-mode", "mesos"]), Patch),
+    field("coe", Choice(&["kubernetes", "swarm", "swarm-mode", "mesos"]), Patch).lasting(),
     field("driver", Text, Patch),
-    field("image_id", Text, Patch),
+    field("image_id", Text, Patch).lasting(),
     field("flavor_id", Text, Patch),
     field("master_flavor_id", Text, Patch),
     field("keypair_id", Text, Patch),
@@ -100,9 +149,9 @@ pub(super) const TEMPLATE: &[Field] = &[
 
 pub(super) const CLUSTER: &[Field] = &[
     required("name", Text),
-    field(TEMPLATE_ID, Text, Upgrade),
-    field("node_count", NODES, Ignored),
-    field("master_count", POSITIVE, Patch),
+    field(TEMPLATE_ID, Text, Upgrade).lasting(),
+    field("node_count", NODES, Ignored).lasting(),
+    field("master_count", POSITIVE, Patch).or(Omitted::Number(1)).lasting(),
     field("flavor_id", Text, Patch),
     field("master_flavor_id", Text, Patch),
     field("keypair", Text, Fixed),
@@ -121,9 +170,9 @@ pub(super) const CLUSTER: &[Field] = &[
 
 pub(super) const GROUP: &[Field] = &[
     required("name", Text),
-    field("role", Text, Fixed),
-    field("node_count", NODES, Resize),
-    field("min_node_count", NODES, Bounds),
+    field("role", Text, Fixed).or(Omitted::Word("worker")),
+    field("node_count", NODES, Resize).or(Omitted::Number(1)).lasting(),
+    field("min_node_count", NODES, Bounds).or(Omitted::Number(0)),
     field("max_node_count", NODES, Bounds),
     field("flavor_id", Text, Patch),
     field("image_id", Text, Patch),
@@ -142,40 +191,45 @@ const TAINT: &[Field] = &[
 
 pub(super) const CONTAINER: &[Field] = &[
     required("name", Text),
-    field("image", Text, Patch),
-    field("command", Text, Patch),
-    field("entrypoint", Text, Patch),
-    field("user", Text, Patch),
-    field("cpus", Text, Patch),
-    field("memory", Text, Patch),
-    field("replicas", Integer(1, 32), Patch),
-    field("restart_policy", Choice(&["no", "on-failure", "always", "unless-stopped"]), Patch),
+    field("image", Text, Patch).lasting(),
+    field("command", Command, Patch),
+    field("entrypoint", Command, Patch),
+    field("user", Numeral, Patch),
+    field("cpus", Numeral, Patch),
+    field("memory", Memory, Patch),
+    field("replicas", Integer(1, 32), Patch).or(Omitted::Number(1)),
+    field("restart_policy", Choice(&["no", "on-failure", "always", "unless-stopped"]), Patch)
+        .or(Omitted::Word("no")),
+    field("stop_timeout", Seconds(1, 300), Patch),
     field("environment", Dictionary, Patch),
+    // Its variables become a part of `environment`.
+    field("env_file", Text, Ignored),
     field("ports", List(PORT), Patch),
-    field("volumes", List(VOLUME), Fixed),
+    // They have rules of their own, because they hold data.
+    field("volumes", List(VOLUME), Ignored),
     field("health_check", Object(HEALTH_CHECK), Patch),
     field("registry", Object(&[required("username", Text), field("password", Text, Ignored)]), Patch),
 ];
 
 const PORT: &[Field] = &[
     required("container_port", PORT_NUMBER),
-    field("host_port", PORT_NUMBER, Fixed),
-    field("protocol", Choice(&["tcp", "udp"]), Fixed),
+    field("host_port", PORT_NUMBER, Fixed).or(Omitted::Assigned),
+    field("protocol", Choice(&["tcp", "udp"]), Fixed).or(Omitted::Word("tcp")),
 ];
 
-const VOLUME: &[Field] = &[
+pub(super) const VOLUME: &[Field] = &[
     required("mount_path", Text),
     field("name", Text, Fixed),
     field("id", Text, Fixed),
     field("type", Text, Fixed),
     field("size", POSITIVE, Fixed),
-    field("read_only", Flag, Fixed),
+    field("read_only", Flag, Fixed).or(Omitted::False),
 ];
 
 const HEALTH_CHECK: &[Field] = &[
-    required("command", Text),
-    field("interval", Integer(1, 86_400), Fixed),
-    field("timeout", Integer(1, 86_400), Fixed),
-    field("retries", Integer(1, 100), Fixed),
-    field("start_period", Integer(0, 86_400), Fixed),
+    required("command", Command),
+    field("interval", Seconds(1, 86_400), Fixed).or(Omitted::Number(10)),
+    field("timeout", Seconds(1, 86_400), Fixed).or(Omitted::Number(10)),
+    field("retries", Integer(1, 100), Fixed).or(Omitted::Number(3)),
+    field("start_period", Seconds(0, 86_400), Fixed).or(Omitted::Number(0)),
 ];

@@ -9,22 +9,33 @@ mod container;
 mod diff;
 mod export;
 mod format;
+mod habits;
 mod nodegroup;
 mod pass;
 mod project;
 mod read;
 #[cfg(test)]
 mod schema;
+mod target;
 mod template;
+mod variables;
+mod volumes;
 mod write;
 
-use std::{path::PathBuf, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::Args;
 use serde_json::json;
 
 pub(super) use self::export::Export;
-use self::{pass::Pass, read::Mistake};
+use self::{
+    pass::Pass,
+    read::{Entry, Mistake},
+    variables::Variables,
+};
 use super::{Connection, confirm::Consent, file_or_stdin};
 use crate::{Error, Selection, api::printable, parse_duration, table::print};
 
@@ -48,10 +59,29 @@ pub(crate) struct Apply {
     connection: Connection,
 }
 
+fn warn(warnings: &[String]) {
+    for warning in warnings {
+        note!("jeroboam: warning: {warning}");
+    }
+}
+
 impl Apply {
-    pub(super) fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
+    fn read(&self) -> Result<Entry, Error> {
         let text = input::read(file_or_stdin(&self.file)).map_err(Error::unreadable)?;
-        let file = read::file(&text).map_err(|mistakes| self.refusal(mistakes))?;
+        let mut file = read::file(&text).map_err(|mistakes| self.refusal(mistakes))?;
+        let mut variables = Variables {
+            directory: self.file.parent().unwrap_or(Path::new("")),
+            expands: file.value["version"] == format::WHOLE,
+            mistakes: Vec::new(),
+            warnings: Vec::new(),
+        };
+        variables.fill(&mut file);
+        warn(&self.locate(variables.warnings));
+        if variables.mistakes.is_empty() { Ok(file) } else { Err(self.refusal(variables.mistakes)) }
+    }
+
+    pub(super) fn run(&self, selection: &dyn Selection) -> Result<(), Error> {
+        let file = self.read()?;
         let client = self.connection.open(selection)?;
         let plan = Pass::run(&client, self, &file, None)?;
         if !client.output.json {
@@ -62,17 +92,25 @@ impl Apply {
         }
         let is_applied = !self.plan && !plan.diff.is_empty();
         let mut problems = plan.problems.clone();
+        let mut kept = plan.kept.clone();
         if is_applied {
             if !plan.deletions.is_empty() {
                 let subjects = Vec::from_iter(plan.deletions.values().map(|subject| printable(subject)));
-                self.confirm(&subjects.join(", "))?;
+                self.confirm(&subjects.join("; "))?;
             }
             Pass::run(&client, self, &file, Some(&plan))?;
             let after = Pass::run(&client, self, &file, None)?;
             problems = [after.problems, after.mistakes].concat();
-            for line in &after.diff {
-                note!("jeroboam: warning: still differs: {}", printable(line));
-            }
+            let differs = |line| Mistake { line: 1, cause: format!("still differs: {line}") };
+            problems.extend(after.diff.into_iter().map(differs));
+            kept = after.kept;
+        }
+        let kept = self.locate(kept);
+        warn(&kept);
+        // A project may have several files, so only a plan tells of these.
+        let unlisted = self.locate(plan.unlisted.clone());
+        if self.plan {
+            warn(&unlisted);
         }
         // A plan may be the repair, so it must not fail for the present state.
         let has_failed = !problems.is_empty() && !self.plan;
@@ -86,15 +124,13 @@ impl Apply {
             "Nothing was changed.\n"
         };
         let problems = self.locate(problems);
-        client
-            .output
-            .print(&json!({"diff": plan.diff, "applied": is_applied, "problems": problems}), summary)?;
+        let kept = [kept, unlisted].concat();
+        let result = json!({"diff": plan.diff, "applied": is_applied, "problems": problems, "kept": kept});
+        client.output.print(&result, summary)?;
         if has_failed {
             return Err(Error::Refused(problems.join("\n")));
         }
-        for problem in &problems {
-            note!("jeroboam: warning: {problem}");
-        }
+        warn(&problems);
         Ok(())
     }
 
@@ -105,7 +141,7 @@ impl Apply {
                 "standard input has the file, so it cannot confirm the deletions; add --yes".to_owned(),
             ));
         }
-        self.consent.ask(&format!("Delete {subjects}, with their nodes and own volumes?"))
+        self.consent.ask(&format!("Delete {subjects}?"))
     }
 
     fn locate(&self, mut mistakes: Vec<Mistake>) -> Vec<String> {

@@ -48,6 +48,34 @@ fn planned_groups(cluster: &Entry) -> Result<Vec<Document<NodeGroup>>, Error> {
     decode(json!([masters, workers]))
 }
 
+/// Whether the cluster autoscaler sets this group's size.
+pub(super) fn is_autoscaled(cluster: &Value, group: &NodeGroup) -> bool {
+    let label = cluster["labels"]["auto_scaling_enabled"].as_str().unwrap_or_default();
+    label.eq_ignore_ascii_case("true") && group.max_node_count.is_some_and(|max| max > 0)
+}
+
+/// Returns the fields that a new group inherits, and the present values of those that are not the file's.
+fn fresh(cluster: &Parent, live: &Document<NodeGroup>) -> Value {
+    let mut fresh = live.json.clone();
+    let labels = &cluster.fields["labels"];
+    let has_inherited_bounds = live.name == DEFAULT_MASTER
+        || (live.is_default
+            && entries(labels).any(|(key, _)| key.ends_with("_node_count") || key == "auto_scaling_enabled"));
+    let mut own = vec!["node_labels", "node_taints"];
+    own.extend(["min_node_count", "max_node_count"].into_iter().filter(|_| !has_inherited_bounds));
+    own.extend(
+        (live.name != DEFAULT_MASTER && !is_autoscaled(&cluster.fields, live)).then_some("node_count"),
+    );
+    own.extend((!live.is_default).then_some("role"));
+    for name in own {
+        fresh[name] = Value::Null;
+    }
+    for name in ["flavor_id", "docker_volume_size", "labels"].into_iter().filter(|_| !live.is_default) {
+        fresh[name] = cluster.fields[name].clone();
+    }
+    fresh
+}
+
 impl Pass<'_> {
     pub(super) fn groups(&mut self, parent: &Entry, cluster: &Parent) -> Result<(), Error> {
         let groups = if cluster.is_planned {
@@ -58,21 +86,28 @@ impl Pass<'_> {
         let subject = |name: &str| format!("nodegroup {}/{name}", parent.name());
         let worker_count = &parent.value["node_count"];
         let mut wanted = parent.children(GROUPS);
-        if !worker_count.is_null() && wanted.iter().all(|entry| entry.name() != DEFAULT_WORKER) {
-            wanted.push(Entry { value: json!({"name": DEFAULT_WORKER}), node: parent.node.clone() });
+        for name in DEFAULT_GROUPS {
+            if wanted.iter().all(|entry| entry.name() != name) && groups.iter().any(|live| live.name == name)
+            {
+                wanted.push(Entry { value: json!({"name": name}), node: parent.node.clone() });
+            }
         }
         for entry in &wanted {
             self.visit(subject(entry.name()), entry, |pass| {
                 pass.refuse_inherited(entry)?;
                 let mut entry = entry.clone();
-                if entry.name() == DEFAULT_WORKER {
+                if entry.name() == DEFAULT_WORKER && !worker_count.is_null() {
                     entry.value["node_count"] = worker_count.clone();
                 }
                 match named(&groups, entry.name())? {
-                    Some(live) => pass.update_group(&entry, &cluster.uuid, live),
+                    Some(live) => pass.update_group(&entry, cluster, live),
                     None => pass.create_group(&entry, &cluster.uuid),
                 }
             })?;
+        }
+        if !self.flags.prune {
+            let names = groups.iter().filter(|live| !live.is_default).map(|live| live.name.clone());
+            self.note_unlisted(parent, GROUPS, names.collect(), "--prune deletes them");
         }
         // Last, so that the workloads have the new groups to move to.
         for live in &groups {
@@ -80,7 +115,8 @@ impl Pass<'_> {
                 continue;
             }
             self.visit(subject(&printable(&live.name)), parent, |pass| {
-                if pass.flags.prune && pass.deletion(&live.uuid, &[]) {
+                if pass.flags.prune && pass.deletion(&live.uuid, &["the data on its nodes' disks".to_owned()])
+                {
                     let request =
                         Request::new(Method::DELETE, &["clusters", &cluster.uuid, GROUPS, &live.uuid])?;
                     pass.submit(&cluster.uuid, &request)?;
@@ -112,14 +148,47 @@ impl Pass<'_> {
         Ok(())
     }
 
-    fn update_group(
+    /// Gives a group that names no image that of its cluster's template, as a new one would have it.
+    fn follow_template(
         &mut self,
         entry: &Entry,
-        cluster: &str,
+        cluster: &Parent,
         live: &Document<NodeGroup>,
     ) -> Result<(), Error> {
+        let Some(template) = cluster.template.as_ref().filter(|_| !live.is_default) else { return Ok(()) };
+        let (old, new) = (&live.json["image_id"], &template.json["image_id"]);
+        let given = entry.value.get("image_id");
+        if old == new || given.is_some_and(|image| !image.is_null()) {
+            return Ok(());
+        }
+        let stays = live.json["labels"]["upgrade_with_cluster"]
+            .as_str()
+            .is_some_and(|text| text.eq_ignore_ascii_case("false"));
+        if given.is_none() && (stays || !self.is_whole) {
+            let remedy = "to upgrade it with its cluster, write `image_id: null`";
+            self.note_kept(&format!("image_id {old}, although its cluster's template has {new}; {remedy}"));
+            return Ok(());
+        }
+        self.show(entry, "image_id", old, new);
+        let request = Request::new(Method::POST, &["clusters", &cluster.uuid, "actions", "upgrade"])?;
+        self.submit(
+            &cluster.uuid,
+            &request.json(json!({"cluster_template": template.uuid, "nodegroup": live.uuid})),
+        )?;
+        Ok(())
+    }
+
+    fn update_group(
+        &mut self,
+        given: &Entry,
+        parent: &Parent,
+        live: &Document<NodeGroup>,
+    ) -> Result<(), Error> {
+        let cluster = parent.uuid.as_str();
         self.note_problem(live.problem());
+        let entry = &self.resolve(GROUP, given, &live.json, &fresh(parent, live));
         self.refuse_fixed(GROUP, entry, &live.json)?;
+        self.follow_template(given, parent, live)?;
         let path = ["clusters", cluster, GROUPS, &live.uuid];
         if let Some(changes) = self.changes(GROUP, Change::Patch, entry, &live.json) {
             self.submit(cluster, &patch(&path, &changes)?)?;
@@ -128,7 +197,7 @@ impl Pass<'_> {
         if is_resized && let Some(count) = entry.value["node_count"].as_u64() {
             // The size must be within the bounds after each request.
             if let Some(bound) = excluding_bound(live, count)
-                && !entry.value[bound].is_null()
+                && entry.value.get(bound).is_some()
             {
                 self.submit(cluster, &patch(&path, &json!({bound: entry.value[bound]}))?)?;
             }

@@ -9,18 +9,22 @@ use super::{
     Apply,
     check::{self, Step},
     diff,
-    format::{Change, Field},
+    format::{Change, Field, WHOLE},
     project::{Live, Project},
     read::{Entry, Mistake},
+    target::{Comparison, without_nulls},
 };
 use crate::{
     Error,
     api::{
         Request,
-        objects::{Cluster, Document, Volume},
+        objects::{Cluster, Document},
     },
     commands::{Client, progress::Progress},
 };
+
+/// The most objects that one note names.
+const MAX_NAMES: usize = 20;
 
 #[derive(Default)]
 pub(super) struct Report {
@@ -29,7 +33,11 @@ pub(super) struct Report {
     pub(super) mistakes: Vec<Mistake>,
     /// Objects in a failed state. They prevent no change, because it may be the repair.
     pub(super) problems: Vec<Mistake>,
-    /// The subject of each UUID.
+    /// The ways in which the file's objects stay unlike new ones.
+    pub(super) kept: Vec<Mistake>,
+    /// The objects that the file lacks, and that stay.
+    pub(super) unlisted: Vec<Mistake>,
+    /// The subject of each UUID, with the data that goes.
     pub(super) deletions: BTreeMap<String, String>,
 }
 
@@ -37,6 +45,8 @@ pub(super) struct Pass<'a> {
     pub(super) client: &'a Client,
     pub(super) flags: &'a Apply,
     pub(super) project: Project,
+    /// Whether an omitted field is unset.
+    pub(super) is_whole: bool,
     /// The requests of a dry pass.
     steps: Vec<Step>,
     /// The subject of the current object's template or cluster.
@@ -54,10 +64,12 @@ pub(super) struct Pass<'a> {
     pub(super) settles: Instant,
 }
 
-/// Builds the request that sets the fields of `changes`.
+/// Builds the request that sets the fields of `changes`, and removes those that are null.
 pub(super) fn patch(path: &[&str], changes: &Value) -> Result<Request, Error> {
-    let operations = diff::entries(changes)
-        .map(|(name, value)| json!({"op": "replace", "path": format!("/{name}"), "value": value}));
+    let operations = diff::entries(changes).map(|(name, value)| match value {
+        Value::Null => json!({"op": "remove", "path": format!("/{name}")}),
+        value => json!({"op": "replace", "path": format!("/{name}"), "value": without_nulls(value)}),
+    });
     Ok(Request::new(Method::PATCH, path)?.json(operations.collect()))
 }
 
@@ -72,6 +84,7 @@ impl<'a> Pass<'a> {
             client,
             flags,
             project: Project::read(&client.api)?,
+            is_whole: file.value["version"] == WHOLE,
             steps: Vec::new(),
             parent: String::new(),
             approved,
@@ -93,9 +106,69 @@ impl<'a> Pass<'a> {
                 pass.containers(&entry, &cluster)?;
             }
         }
+        pass.note_unlisted_parents(file);
         pass.await_settled();
         check::run(&client.api, &pass.steps, &mut pass.report)?;
         Ok(pass.report)
+    }
+
+    fn note_unlisted_parents(&mut self, file: &Entry) {
+        let templates = Vec::from_iter(self.project.templates.iter().map(|live| live.name.clone()));
+        let clusters = Vec::from_iter(self.project.clusters.iter().map(|live| live.name.clone()));
+        for (list, names) in [("templates", templates), ("clusters", clusters)] {
+            self.note_unlisted(file, list, names, "apply never deletes them");
+        }
+    }
+
+    /// Names those of the existing objects that a list of the file lacks.
+    pub(super) fn note_unlisted(&mut self, parent: &Entry, list: &str, mut names: Vec<String>, rule: &str) {
+        let listed = parent.children(list);
+        names.retain(|name| listed.iter().all(|entry| entry.name() != name));
+        if names.is_empty() {
+            return;
+        }
+        let further = names.len().saturating_sub(MAX_NAMES);
+        names.truncate(MAX_NAMES);
+        names.extend((further > 0).then(|| format!("and {further} more")));
+        let cause = format!("the file lacks the {list} {}; {rule}", names.join(", "));
+        self.report.unlisted.push(Mistake { line: parent.line(list), cause });
+    }
+
+    /// Returns an existing object's entry with all fields that are to be compared, and names those that stay.
+    /// `fresh` is as in [`Comparison`].
+    pub(super) fn resolve(&mut self, fields: &[Field], entry: &Entry, live: &Value, fresh: &Value) -> Entry {
+        let target = Comparison { given: &entry.value, live, fresh, is_whole: self.is_whole }.target(fields);
+        self.note_omitted(&target.omitted);
+        if !target.kept.is_empty() {
+            self.note_kept(&format!("{}, unlike a new one", target.kept.join(", ")));
+        }
+        let mut value = entry.value.clone();
+        for field in fields.iter().filter(|field| field.change != Change::Ignored) {
+            match (target.fields.get(field.name), value.as_object_mut()) {
+                (Some(new), Some(all)) => drop(all.insert(field.name.to_owned(), new.clone())),
+                (None, Some(all)) => drop(all.shift_remove(field.name)),
+                (_, None) => {}
+            }
+        }
+        Entry { value, node: entry.node.clone() }
+    }
+
+    /// Names fields that stay only because the file has version 1.
+    pub(super) fn note_omitted(&mut self, paths: &[String]) {
+        if !paths.is_empty() {
+            let remedy = "write null for each, or begin the file with `version: 2`";
+            self.note_kept(&format!("{}, which the file omits; to unset them, {remedy}", paths.join(", ")));
+        }
+    }
+
+    pub(super) fn note_kept(&mut self, what: &str) {
+        let cause = format!("{} keeps its {what}", self.subject);
+        self.report.kept.push(Mistake { line: self.entry.node.line, cause });
+    }
+
+    /// Adds an effect of the last change to the plan.
+    pub(super) fn explain(&mut self, effect: &str) {
+        self.report.diff.push(format!("#     {effect}"));
     }
 
     pub(super) fn await_settled(&self) {
@@ -148,7 +221,7 @@ impl<'a> Pass<'a> {
         }
         self.report.diff.push(format!("+ {}", self.subject));
         let mut own = Map::new();
-        for (name, value) in diff::entries(&entry.value) {
+        for (name, value) in diff::entries(&without_nulls(&entry.value)) {
             if matches!(name, "nodegroups" | "containers") {
                 continue;
             }
@@ -197,21 +270,21 @@ impl<'a> Pass<'a> {
         let Some(changes) = self.changes(fields, Change::Fixed, entry, live) else { return Ok(()) };
         let names = Vec::from_iter(diff::entries(&changes).map(|(name, _)| name)).join(", ");
         Err(Error::Refused(format!(
-            "{names} cannot be changed by apply; restore the value, or use a new name"
+            "{names} cannot be changed by apply; give the present value. One of another name would be new, and \
+             have none of this one's data"
         )))
     }
 
-    /// Shows a deletion, and returns false for one that the user has not seen in the plan.
-    pub(super) fn deletion(&mut self, uuid: &str, volumes: &[Volume]) -> bool {
+    /// Shows a deletion with the data that goes, and returns false for one that the user has not seen in the
+    /// plan.
+    pub(super) fn deletion(&mut self, uuid: &str, losses: &[String]) -> bool {
         self.report.diff.push(format!("- {}", self.subject));
-        for volume in volumes {
-            let is_own = volume.name.is_none() && volume.id.is_none();
-            if is_own {
-                let path = json!(volume.mount_path);
-                self.report.diff.push(format!("#     the data in its volume {path} is deleted"));
-            }
+        for loss in losses {
+            self.explain(&format!("{loss} is deleted"));
         }
-        self.report.deletions.insert(uuid.to_owned(), self.subject.clone());
+        self.report
+            .deletions
+            .insert(uuid.to_owned(), format!("{}, with {}", self.subject, losses.join(" and ")));
         self.approved.is_none_or(|plan| plan.deletions.contains_key(uuid))
     }
 

@@ -109,7 +109,7 @@ impl Live for Container {
             return Some(cause.to_owned());
         }
         if self.state == "created" {
-            return Some("it has never been started; run `jeroboam container start`".to_owned());
+            return Some("it has never been started".to_owned());
         }
         if matches!(self.status.as_str(), "Error" | "Unknown") {
             return Some(status_problem(&self.status, self.status_reason.as_deref()));

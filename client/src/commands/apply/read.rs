@@ -5,7 +5,11 @@ use std::collections::BTreeSet;
 use input::yaml::{self, Node};
 use serde_json::{Map, Value};
 
-use super::format::{FILE, Field, Type};
+use super::{
+    format::{FILE, Field, Type},
+    habits,
+};
+use crate::commands::serving::parse_seconds;
 
 /// Mistakes sort by their line.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,9 +47,22 @@ pub(super) fn file(text: &str) -> Result<Entry, Vec<Mistake>> {
     let node =
         yaml::document(text).map_err(|error| vec![Mistake { line: error.line, cause: error.cause }])?;
     let node = node.ok_or_else(|| vec![Mistake { line: 1, cause: "the file is empty".to_owned() }])?;
+    if let Some(services) = node.get("services") {
+        return Err(vec![Mistake { line: services.line, cause: habits::COMPOSE_FILE.to_owned() }]);
+    }
     let mut reader = Reader { text, mistakes: Vec::new() };
     let value = reader.value("the file", &node, Type::Object(FILE));
     if reader.mistakes.is_empty() { Ok(Entry { value, node }) } else { Err(reader.mistakes) }
+}
+
+/// Joins the words of a command, as the flags do.
+fn command_line(words: &[Node]) -> Result<Value, String> {
+    let words: Option<Vec<&str>> = words.iter().map(Node::text).collect();
+    let words = words.filter(|words| !words.is_empty()).ok_or("must be text, or a list of words")?;
+    if words.first().is_some_and(|first| ["CMD", "CMD-SHELL"].contains(first)) {
+        return Err("must begin with the program, without CMD or CMD-SHELL".to_owned());
+    }
+    shlex::try_join(words).map(Value::from).map_err(|_| "must not have a NUL character".to_owned())
 }
 
 struct Reader<'a> {
@@ -74,16 +91,27 @@ impl Reader<'_> {
             Type::TextOrEmpty if node.is_null() => {
                 Err("has no value; give one, or \"\" for an empty one".into())
             }
-            _ if node.is_null() => Err("has no value; give one, or remove the key".into()),
-            Type::Text if node.text() == Some("") => Err("must not be empty".into()),
-            Type::Text | Type::TextOrEmpty => self.text(node),
+            _ if node.is_null() => Err("has no value; give one".into()),
+            Type::Text | Type::Numeral | Type::Command | Type::Memory if node.text() == Some("") => {
+                Err("must not be empty; to unset it, write null".into())
+            }
+            Type::Numeral | Type::Memory if node.to_json().is_ok_and(|value| value.is_number()) => {
+                Ok(text.into())
+            }
+            Type::Memory => Ok(habits::memory(self.text(node)?.as_str().unwrap_or_default()).into()),
+            Type::Command if let Some(words) = node.items() => command_line(words),
+            Type::Text | Type::TextOrEmpty | Type::Numeral | Type::Command => self.text(node),
+            Type::Seconds(min, max) if text.ends_with(char::is_alphabetic) => match parse_seconds(text)? {
+                seconds if (u64::from(min)..=u64::from(max)).contains(&seconds) => Ok(seconds.into()),
+                _ => Err(format!("must be from {min} to {max} seconds")),
+            },
             Type::Choice(words) if words.contains(&text) => Ok(text.into()),
             Type::Choice(words) => Err(format!("must be one of {}", words.join(", "))),
             Type::Flag => match node.to_json() {
                 Ok(flag @ Value::Bool(_)) => Ok(flag),
                 _ => Err("must be true or false, without quotes".into()),
             },
-            Type::Integer(min, max) => match text.parse::<u32>() {
+            Type::Integer(min, max) | Type::Seconds(min, max) => match text.parse::<u32>() {
                 // 010 is 8 or 10, depending on the version of YAML, so both readings must agree.
                 Ok(number) if (min..=max).contains(&number) && node.to_json() == Ok(number.into()) => {
                     Ok(number.into())
@@ -91,18 +119,39 @@ impl Reader<'_> {
                 _ => Err(format!("must be an integer from {min} to {max}, without quotes or leading zeros")),
             },
             Type::List(fields) => Ok(self.list(name, node.items().ok_or("must be a list")?, fields)),
+            Type::Dictionary if node.items().is_some() => {
+                Err("must be a mapping; write `KEY: VALUE` instead of `- KEY=VALUE`".into())
+            }
             _ if node.pairs().is_none() => Err("must be a mapping, as in `key: value`".into()),
             Type::Object(fields) => Ok(self.object(node, fields)),
             Type::Dictionary => {
                 self.check_keys(node, None);
+                let can_unset = name == "labels";
                 let name = format!("an entry of {name}");
-                Ok(node
-                    .entries()
-                    .into_iter()
-                    .map(|(key, value)| (key, self.value(&name, value, Type::TextOrEmpty)))
-                    .collect())
+                let mut entry = |value: &Node| {
+                    if can_unset && value.is_written_null() {
+                        return Value::Null;
+                    }
+                    self.value(&name, value, Type::TextOrEmpty)
+                };
+                Ok(node.entries().into_iter().map(|(key, value)| (key, entry(value))).collect())
             }
         }
+    }
+
+    /// Null unsets a field.
+    fn field(&mut self, field: &Field, node: &Node) -> Value {
+        let name = field.name;
+        let is_empty_object =
+            matches!(field.kind, Type::Object(_)) && node.pairs().is_some_and(<[_]>::is_empty);
+        if field.can_unset && (node.is_written_null() || is_empty_object) {
+            return Value::Null;
+        }
+        if field.can_unset && node.is_null() {
+            self.refuse(node, format!("{name} has no value; give one, or null to unset it"));
+            return Value::Null;
+        }
+        self.value(name, node, field.kind)
     }
 
     fn text(&self, node: &Node) -> Result<Value, String> {
@@ -137,10 +186,18 @@ impl Reader<'_> {
                 }
             }
         }
-        items
-            .iter()
-            .map(|item| self.value(&format!("an item of {name}"), item, Type::Object(fields)))
-            .collect()
+        items.iter().map(|item| self.item(name, item, fields)).collect()
+    }
+
+    fn item(&mut self, list: &str, node: &Node, fields: &'static [Field]) -> Value {
+        let name = format!("an item of {list}");
+        let Some(text) = node.text().filter(|_| habits::SHORT_FORMS.contains(&list)) else {
+            return self.value(&name, node, Type::Object(fields));
+        };
+        habits::short_item(list, text).unwrap_or_else(|cause| {
+            self.refuse(node, format!("{name}: {cause}"));
+            Value::Null
+        })
     }
 
     fn object(&mut self, node: &Node, fields: &[Field]) -> Value {
@@ -149,7 +206,7 @@ impl Reader<'_> {
         let mut object = Map::new();
         for field in fields {
             if let Some(value) = entries.get(field.name) {
-                object.insert(field.name.to_owned(), self.value(field.name, value, field.kind));
+                object.insert(field.name.to_owned(), self.field(field, value));
             } else if field.is_required {
                 self.refuse(node, format!("{} is missing", field.name));
             }
@@ -171,7 +228,10 @@ impl Reader<'_> {
                 }
                 (Some(name), Some(fields)) if fields.iter().all(|field| field.name != name) => {
                     let names = Vec::from_iter(fields.iter().map(|field| field.name));
-                    format!("unknown field {name:?}; the fields are {}", names.join(", "))
+                    match habits::advice(name) {
+                        Some(advice) => format!("unknown field {name:?}; {advice}"),
+                        None => format!("unknown field {name:?}; the fields are {}", names.join(", ")),
+                    }
                 }
                 _ => continue,
             };
@@ -188,6 +248,46 @@ mod tests {
     fn a_quoted_value_may_also_be_a_part_of_its_neighbor() {
         let read = file(r#"{"clusters": [{"name": "a “b", "keypair": "“b"}]}"#).unwrap();
         assert_eq!(read.value["clusters"][0]["keypair"], "“b");
+    }
+
+    fn container(fields: &str) -> Result<Value, String> {
+        let read = file(&format!("clusters: [{{name: a, containers: [{{name: b, {fields}}}]}}]"));
+        let read = read.map_err(|mistakes| String::from_iter(mistakes.into_iter().map(|one| one.cause)))?;
+        Ok(read.value["clusters"][0]["containers"][0].clone())
+    }
+
+    #[test]
+    fn a_habit_from_compose_is_read_or_gets_the_right_form() {
+        for (habit, form) in [
+            (
+                "ports: ['8080:80', 53/udp]",
+                "ports: [{container_port: 80, host_port: 8080, protocol: tcp}, {container_port: 53, protocol: udp}]",
+            ),
+            (
+                "volumes: ['data:/data:ro', '/a,size=5']",
+                "volumes: [{mount_path: /data, name: data, read_only: true}, {mount_path: /a, size: 5}]",
+            ),
+            ("command: [sh, -c, 'a && b', 5]", "command: sh -c 'a && b' 5"),
+            ("cpus: 0.5, user: 1000, memory: 1.5g", "cpus: '0.5', user: '1000', memory: 1536m"),
+            (
+                "health_check: {command: a, interval: 30s}, stop_timeout: 2m",
+                "health_check: {command: a, interval: 30}, stop_timeout: 120",
+            ),
+            ("health_check: {}", "health_check: null"),
+        ] {
+            assert_eq!(container(habit).unwrap(), container(form).unwrap());
+        }
+        for (habit, advice) in [
+            ("restart: always", "restart_policy"),
+            ("environment: [A=b]", "KEY: VALUE"),
+            ("health_check: {command: [CMD, a]}", "without CMD"),
+            ("volumes: ['./src:/src']", "a directory of the host"),
+            ("ports: ['127.0.0.1:80:80']", "30080:80"),
+            ("memory: ''", "write null"),
+        ] {
+            assert!(container(habit).unwrap_err().contains(advice), "{habit}");
+        }
+        assert!(file("version: '3'\nservices: {}").unwrap_err()[0].cause.contains("Docker Compose"));
     }
 
     #[test]

@@ -35,7 +35,7 @@ pub(crate) struct Create {
     words: Vec<String>,
 }
 
-fn parse_volume(text: &str) -> Result<Value, String> {
+pub(in crate::commands) fn parse_volume(text: &str) -> Result<Value, String> {
     let mut parts = text.split(',');
     let mut words = Vec::from_iter(parts.next().unwrap_or_default().split(':'));
     let read_only = words.pop_if(|mode| matches!(*mode, "ro" | "rw")).map(|mode| mode == "ro");

@@ -60,7 +60,7 @@ fn surprise(value: &str) -> Option<&'static str> {
     }
 }
 
-fn read_file(file: &Path) -> Result<Map<String, Value>, Error> {
+pub(in crate::commands) fn read_file(file: &Path) -> Result<Map<String, Value>, Error> {
     let text = input::read(file_or_stdin(file)).map_err(Error::unreadable)?;
     let mut variables = Map::new();
     for (line, number) in text.lines().zip(1..) {

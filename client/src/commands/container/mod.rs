@@ -1,7 +1,7 @@
 //! `jeroboam container`
 
-mod create;
-mod environment;
+pub(super) mod create;
+pub(super) mod environment;
 mod run;
 mod settings;
 pub(super) mod update;
@@ -17,8 +17,8 @@ use self::{
     update::{Rollout, Update},
 };
 use super::{
-    Client, Resolved, change::DEFAULT_TIMEOUT, fields, logs::Logs, progress::Progress, render::Width,
-    serving, session::InContainer,
+    Client, Resolved, change::DEFAULT_TIMEOUT, confirm::Consent, fields, logs::Logs, progress::Progress,
+    render::Width, serving, session::InContainer,
 };
 use crate::{
     Error,
@@ -32,6 +32,8 @@ use crate::{
 const CONTAINERS: &str = "containers";
 /// The most characters of a command or a problem in the list.
 const COLUMN_WIDTH: usize = 50;
+/// The exit status after SIGKILL.
+const KILLED: i64 = 128 + 9;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Container {
@@ -90,7 +92,12 @@ pub(crate) enum Container {
     },
     /// Delete a container and its own volumes
     #[command(visible_alias = "rm")]
-    Delete(Target),
+    Delete {
+        #[command(flatten)]
+        target: Target,
+        #[command(flatten)]
+        consent: Consent,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -246,6 +253,28 @@ fn print_problem(container: &objects::Container) {
     }
 }
 
+fn stop(client: &Client, target: &Target) -> Result<(), Error> {
+    let container: objects::Container = client.api.fetch(&target.request()?)?;
+    perform(client, &container, "stop", DEFAULT_TIMEOUT)?;
+    let after: Option<objects::Container> =
+        client.api.find(&Request::get(&[CONTAINERS, &container.uuid])?)?;
+    if container.status == "Running" && after.is_some_and(|after| after.exit_code == Some(KILLED)) {
+        note!(
+            "jeroboam: warning: it was killed, because it did not end in time after SIGTERM; --stop-timeout sets that time"
+        );
+    }
+    report(client, &container, "stopped")
+}
+
+fn delete(client: &Client, target: &Target, consent: &Consent) -> Result<(), Error> {
+    let container: objects::Container = client.api.fetch(&target.request()?)?;
+    let name = Resolved::new(&container.uuid, &container.name).name;
+    let losses = printable(&container.own_data().join(" and "));
+    consent
+        .ask(&format!("Delete container {name}, which is {}, with {losses}?", printable(&container.state)))?;
+    client.delete("container", CONTAINERS, &Request::get(&[CONTAINERS, &container.uuid])?)
+}
+
 impl Container {
     /// Returns the exit status.
     pub(super) fn run(&self, client: &Client) -> Result<u8, Error> {
@@ -266,7 +295,7 @@ impl Container {
             Self::Scale { rollout, count } => rollout.scale(client, *count)?,
             Self::Rollback(rollout) => rollout.roll_back(client)?,
             Self::Start(target) => act_on(target, "start", "started")?,
-            Self::Stop(target) => act_on(target, "stop", "stopped")?,
+            Self::Stop(target) => stop(client, target)?,
             Self::Restart(target) => act_on(target, "reboot", "restarted")?,
             Self::Pause(target) => act_on(target, "pause", "paused")?,
             Self::Unpause(target) => act_on(target, "unpause", "unpaused")?,
@@ -275,7 +304,7 @@ impl Container {
                 let container = client.resolve(&target.request()?)?;
                 return interaction.run(client, &container.uuid, fields::command_line(words)?);
             }
-            Self::Delete(target) => client.delete("container", CONTAINERS, &target.request()?)?,
+            Self::Delete { target, consent } => delete(client, target, consent)?,
         }
         Ok(0)
     }

@@ -69,7 +69,7 @@ async fn attend(client: &Client, uuid: &str) -> Result<u8, Error> {
 
 async fn await_exit(client: &Client, uuid: &str) -> Result<u8, Error> {
     let request = Request::get(&[CONTAINERS, uuid, "logs"])?.waits_for_engine();
-    let has_logs = match logs::follow(client, request).await {
+    let has_logs = match logs::follow_apart(client, request).await {
         Ok(logs::End::ClosedPipe) => return Ok(128 + 13),
         Ok(logs::End::Exited) => true,
         // Mesos has no logs, and a policy may forbid them.

@@ -58,7 +58,7 @@ pub(in crate::commands) fn await_rollout(
 
 /// Adds the entries of `old` that `new` does not give, because a patch replaces an environment or a health
 /// check whole.
-pub(in crate::commands) fn keep_omitted(new: &mut Value, old: &Value) {
+fn keep_omitted(new: &mut Value, old: &Value) {
     for (key, kept) in old.as_object().into_iter().flatten() {
         if new[key].is_null() {
             new[key] = kept.clone();

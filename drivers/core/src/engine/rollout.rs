@@ -26,6 +26,8 @@ pub enum Converging {
     Done(Box<ObservedContainer>),
     /// The engine has been changed, and the next step can follow at once.
     Changed,
+    /// Like [`Self::Changed`], with an effect that the user must hear of.
+    Noted(String),
     /// The rollout waits, for this reason.
     Waiting(String),
 }

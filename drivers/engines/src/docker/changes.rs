@@ -1,15 +1,20 @@
 //! Container state changes: inspect, act by Docker's ID, inspect again.
 
+use std::time::Duration;
+
 use bollard::{
     errors::Error as Failure,
-    query_parameters::{RestartContainerOptionsBuilder, StopContainerOptionsBuilder},
+    query_parameters::{
+        KillContainerOptionsBuilder, RestartContainerOptionsBuilder, StopContainerOptionsBuilder,
+    },
 };
 use drivers_core::{Error, Mark, ObservedContainer, limit};
 use futures::future::join_all;
 use model::{container::ContainerStatus, id::ContainerId};
+use tokio::time::{Instant, sleep};
 
 use crate::docker::{
-    client::{CallError, Client},
+    client::{CallError, Client, with_timeout},
     containers,
     replicas::{self, Replica},
 };
@@ -20,6 +25,9 @@ const UNKNOWN_USER: [&str; 3] =
 
 /// Parts of the messages for a port that another program on the host has.
 const PORT_IN_USE: [&str; 2] = ["address already in use", "port is already allocated"];
+
+/// The pause between two looks at a replica that is stopping.
+const STOP_POLL: Duration = Duration::from_millis(250);
 
 /// A requested state change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +40,20 @@ pub(crate) enum Change {
 }
 
 impl Change {
+    const fn stops(self) -> bool {
+        matches!(self, Self::Stop | Self::Reboot)
+    }
+
+    const fn action(self) -> &'static str {
+        match self {
+            Self::Start => "start the container",
+            Self::Stop => "stop the container",
+            Self::Pause => "pause the container",
+            Self::Unpause => "unpause the container",
+            Self::Reboot => "restart the container",
+        }
+    }
+
     /// Returns whether a container in this state accepts the change.
     fn is_allowed_from(self, status: ContainerStatus) -> bool {
         match self {
@@ -60,13 +82,49 @@ pub(crate) async fn apply(
     id: ContainerId,
     change: Change,
 ) -> Result<ObservedContainer, Error> {
-    let replicas = containers::owned_replicas(client, mark.cluster, id)
-        .await?
-        .into_iter()
-        .filter(|replica| !replica.is_staged);
-    let changes = Vec::from_iter(replicas.map(|replica| apply_to(client, replica, change)));
-    let all = join_all(changes).await.into_iter().collect::<Result<_, _>>()?;
+    let began = Instant::now();
+    let mut limit = if change.stops() { limit::STOP } else { limit::CHANGE };
+    let mut replicas =
+        with_timeout(limit, change.action(), containers::owned_replicas(client, mark.cluster, id)).await?;
+    replicas.retain(|replica| !replica.is_staged);
+    if change.stops() {
+        limit += replicas
+            .iter()
+            .map(|replica| replica.grace.saturating_sub(limit::GRACE))
+            .max()
+            .unwrap_or_default();
+    }
+    let changes = Vec::from_iter(replicas.into_iter().map(|replica| apply_to(client, replica, change)));
+    let changed = async { join_all(changes).await.into_iter().collect::<Result<_, _>>() };
+    let all = with_timeout(limit.saturating_sub(began.elapsed()), change.action(), changed).await?;
     replicas::combine(all).ok_or_else(|| containers::gone(id, 0))
+}
+
+/// Gives a replica a longer grace period than usual, and returns the time that Docker is still to give it.
+///
+/// The wait is here and not in Docker, so that no call of a former owner acts later than [`limit::GRACE`].
+async fn await_exit(client: &Client, replica: &Replica) -> Result<Duration, Error> {
+    if replica.grace <= limit::GRACE || replica.observed.status != ContainerStatus::Running {
+        return Ok(replica.grace.min(limit::GRACE));
+    }
+    let end = Instant::now() + replica.grace;
+    let ObservedContainer { cluster, id, external_id, .. } = &replica.observed;
+    let options =
+        KillContainerOptionsBuilder::new().signal(replica.stop_signal.as_deref().unwrap_or("SIGTERM"));
+    match client.docker()?.kill_container(external_id, Some(options.build())).await.map_err(CallError::from) {
+        // It has ended meanwhile.
+        Ok(()) | Err(CallError::Response(404 | 409, _)) => {}
+        Err(failure) => return Err(failure.into()),
+    }
+    while Instant::now() < end {
+        let now = containers::find_owned(client, *cluster, *id, replica.index).await?;
+        if now.observed.status != ContainerStatus::Running || now.started != replica.started {
+            // An engine that has restarted it must be as gentle with the new process.
+            return Ok(limit::GRACE);
+        }
+        sleep(STOP_POLL).await;
+    }
+    Ok(Duration::ZERO)
 }
 
 /// Applies the change unless the replica is already in the target state.
@@ -75,7 +133,9 @@ pub(super) async fn apply_to(client: &Client, before: Replica, change: Change) -
         return Ok(before);
     }
     let find = || containers::find_owned(client, before.observed.cluster, before.observed.id, before.index);
-    let outcome = act(&client.docker()?, &before.observed.external_id, change).await.map_err(CallError::from);
+    let grace = if change.stops() { await_exit(client, &before).await? } else { Duration::ZERO };
+    let outcome =
+        act(&client.docker()?, &before.observed.external_id, change, grace).await.map_err(CallError::from);
     model::fault_point!("docker::container::acted", Err(Error::Timeout("the answer was lost".to_owned())));
     // An error response is not conclusive: a concurrent caller may have been faster, and a 404 may refer to
     // the container, its network or its program.
@@ -104,8 +164,13 @@ pub(super) async fn apply_to(client: &Client, before: Replica, change: Change) -
     })
 }
 
-async fn act(docker: &bollard::Docker, external_id: &str, change: Change) -> Result<(), Failure> {
-    let grace = i32::try_from(limit::GRACE.as_secs()).unwrap_or(i32::MAX);
+async fn act(
+    docker: &bollard::Docker,
+    external_id: &str,
+    change: Change,
+    grace: Duration,
+) -> Result<(), Failure> {
+    let grace = i32::try_from(grace.as_secs()).unwrap_or(i32::MAX);
     match change {
         Change::Start => docker.start_container(external_id, None).await.map(drop),
         Change::Stop => {

@@ -52,15 +52,7 @@ impl DockerEngine {
     }
 
     async fn change(&self, mark: &Mark, id: ContainerId, change: Change) -> Result<ObservedContainer, Error> {
-        let limit = if matches!(change, Change::Stop | Change::Reboot) { limit::STOP } else { limit::CHANGE };
-        let what = match change {
-            Change::Start => "start the container",
-            Change::Stop => "stop the container",
-            Change::Pause => "pause the container",
-            Change::Unpause => "unpause the container",
-            Change::Reboot => "restart the container",
-        };
-        with_timeout(limit, what, changes::apply(&self.client, mark, id, change)).await
+        changes::apply(&self.client, mark, id, change).await
     }
 }
 

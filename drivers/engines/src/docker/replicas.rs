@@ -1,15 +1,15 @@
 //! The Docker containers that make up one of ours, and their combined state.
 
-use std::{collections::HashMap, net::IpAddr};
+use std::{collections::HashMap, net::IpAddr, time::Duration};
 
 use bollard::models::{
     ContainerInspectResponse, ContainerStateStatusEnum as DockerStatus, HealthStatusEnum, PortMap,
 };
-use drivers_core::{Error, ObservedContainer, mark};
+use drivers_core::{Error, ObservedContainer, limit, mark};
 use jiff::{SignedDuration, Timestamp};
 use model::container::{
     ContainerStatus, Serving,
-    serving::{ContainerHealth, Endpoint, MAX_REPLICAS},
+    serving::{ContainerHealth, Endpoint, MAX_REPLICAS, MAX_STOP_TIMEOUT_S},
 };
 
 use super::{name, observe};
@@ -32,6 +32,10 @@ pub(crate) struct Replica {
     pub(crate) started: Option<Timestamp>,
     /// The number of its restarts, while it waits for the next. Only then does Docker show why it has ended.
     pub(crate) restarts: i64,
+    /// The time between its stop signal and SIGKILL.
+    pub(crate) grace: Duration,
+    /// That signal, if its image has chosen one.
+    pub(crate) stop_signal: Option<String>,
 }
 
 /// Returns the version of the spec in a replica's labels.
@@ -71,7 +75,16 @@ pub(crate) fn shortfall(running: u32, count: u32, reason: Option<&str>) -> Strin
 
 impl Replica {
     pub(crate) fn only(observed: ObservedContainer) -> Self {
-        Self { observed, index: 0, version: 0, is_staged: false, started: None, restarts: 0 }
+        Self {
+            observed,
+            index: 0,
+            version: 0,
+            is_staged: false,
+            started: None,
+            restarts: 0,
+            grace: limit::GRACE,
+            stop_signal: None,
+        }
     }
 
     /// Converts an inspection. `host` stands for a port that is published on all addresses, and `now` is the
@@ -85,7 +98,13 @@ impl Replica {
             reported.state.as_ref().and_then(|state| state.started_at.as_ref()?.parse::<Timestamp>().ok());
         let is_restarting =
             reported.state.as_ref().is_some_and(|state| state.status == Some(DockerStatus::RESTARTING));
+        let config = reported.config.as_ref()?;
+        // The tenant may control the engine.
+        let grace_s =
+            config.stop_timeout.map(|seconds| seconds.clamp(0, MAX_STOP_TIMEOUT_S.into()).unsigned_abs());
         Some(Self {
+            grace: grace_s.map_or(limit::GRACE, Duration::from_secs),
+            stop_signal: config.stop_signal.clone().filter(|signal| !signal.is_empty()),
             index,
             version: version(labels),
             is_staged: reported.name.as_ref().is_some_and(|own| own.ends_with(name::STAGED)),

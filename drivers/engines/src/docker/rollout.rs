@@ -22,6 +22,8 @@ use super::{
 
 /// The restarts after which a replica has failed, unless it runs steadily.
 const MAX_RESTARTS: i64 = 3;
+/// The exit status after SIGKILL.
+const KILLED: i64 = 128 + 9;
 
 fn phase(replica: &Replica, spec: &ContainerSpec, now: Option<Timestamp>) -> Phase {
     let serving = replica.serving();
@@ -76,7 +78,15 @@ pub(super) async fn step(
             let is_new_version =
                 !rollout.is_proven && !rollout.only_heals && instances.iter().all(|one| !one.is_current);
             fetch_image(client, &desired.spec, is_new_version).await?;
-            stage(client, mark, desired, index, replica.ok(), network).await?;
+            let predecessor = replica.ok();
+            let new_volumes = stage(client, mark, desired, index, predecessor, network).await?;
+            // A further replica has new volumes in any case.
+            if predecessor.is_none() && index == 0 && !new_volumes.is_empty() {
+                let paths = new_volumes.join(", ");
+                return Ok(Converging::Noted(format!(
+                    "warning: the volume at {paths} was gone, and starts empty"
+                )));
+            }
         }
         Action::Unstage => {
             // If it cannot start, a later step replaces it.
@@ -90,11 +100,17 @@ pub(super) async fn step(
         }
         Action::Retire => {
             let replica = replica?;
-            match changes::apply_to(client, replica.clone(), Change::Stop).await {
-                Ok(_) | Err(Error::Gone(_)) => {
-                    containers::remove(client, &replica.observed.external_id).await?
-                }
+            let exit_code = match changes::apply_to(client, replica.clone(), Change::Stop).await {
+                Ok(stopped) => stopped.observed.exit_code,
+                Err(Error::Gone(_)) => None,
                 Err(error) => return Err(error),
+            };
+            containers::remove(client, &replica.observed.external_id).await?;
+            if replica.observed.status == ContainerStatus::Running && exit_code == Some(KILLED) {
+                return Ok(Converging::Noted(format!(
+                    "warning: a replica was killed, because it had not ended {} s after SIGTERM; stop_timeout sets that time",
+                    replica.grace.as_secs()
+                )));
             }
         }
         Action::Promote => {
@@ -132,6 +148,7 @@ async fn fetch_image(client: &Client, spec: &ContainerSpec, is_new_version: bool
         .map_err(|error| Error::Refused(error.to_string()))
 }
 
+/// Creates a replica's successor. Returns the paths of the volumes that did not exist before.
 async fn stage(
     client: &Client,
     mark: &Mark,
@@ -139,15 +156,16 @@ async fn stage(
     index: u32,
     predecessor: Option<&Replica>,
     network: Option<&str>,
-) -> Result<(), Error> {
+) -> Result<Vec<String>, Error> {
     volumes::check_owner(client, mark, desired).await?;
     let mut body = spec::body(mark, desired, index, network)?;
     let predecessor = predecessor.map(|replica| replica.observed.external_id.as_str());
     volumes::add_declared(client, mark, desired.id, index, predecessor, &mut body).await?;
+    let new_volumes = if predecessor.is_none() { volumes::missing(client, &body).await? } else { Vec::new() };
     let staged_name = name::replica(desired.id, index) + name::STAGED;
     let options = CreateContainerOptionsBuilder::new().name(&staged_name).build();
     match client.docker()?.create_container(Some(options), body).await.map_err(CallError::from) {
-        Ok(_) => Ok(()),
+        Ok(_) => Ok(new_volumes),
         // A former owner's call is creating it.
         Err(CallError::Response(409, message)) => Err(Error::Broken(message)),
         Err(failure) => Err(failure.into()),

@@ -87,6 +87,7 @@ pub(crate) fn body(
         // Docker drops the image's entrypoint for one empty word.
         entrypoint: spec.entrypoint.as_deref().map(split_command).transpose()?,
         user: spec.user.clone(),
+        stop_timeout: spec.stop_timeout_s.map(i64::from),
         env: Some(environment(&spec.environment)?),
         labels: Some(labels),
         exposed_ports: ports.as_ref().map(|ports| ports.keys().cloned().collect()),

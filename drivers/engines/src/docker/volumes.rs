@@ -98,6 +98,13 @@ pub(super) async fn add_declared(
     let image = body.image.as_deref().unwrap_or_default();
     let paths = images::volume_paths(&docker, image).await?.unwrap_or_default();
     let mounts = host.mounts.get_or_insert_default();
+    // A volume that was added where the image has declared one keeps that one's data.
+    for mount in mounts.iter_mut().filter(|mount| is_own(mount) && !paths.is_empty()) {
+        let declared = name::image_volume(id, index, mount.target.as_deref().unwrap_or_default());
+        if exists(client, &declared).await? {
+            mount.source = Some(declared);
+        }
+    }
     let mut taken = Vec::from_iter(mounts.iter().filter_map(|mount| mount.target.clone()));
     if let Some(predecessor) = predecessor
         && !paths.is_empty()
@@ -126,6 +133,30 @@ pub(super) async fn add_declared(
         }
     }
     Ok(())
+}
+
+fn is_own(mount: &Mount) -> bool {
+    let labels = mount.volume_options.as_ref().and_then(|options| options.labels.as_ref());
+    labels.is_some_and(|labels| labels.contains_key(mark::CONTAINER))
+}
+
+async fn exists(client: &Client, name: &str) -> Result<bool, Error> {
+    match client.docker()?.inspect_volume(name).await.map_err(CallError::from) {
+        Ok(_) => Ok(true),
+        Err(CallError::Response(404, _)) => Ok(false),
+        Err(failure) => Err(failure.into()),
+    }
+}
+
+/// Returns the paths at which Docker would create a volume for this container.
+pub(super) async fn missing(client: &Client, body: &ContainerCreateBody) -> Result<Vec<String>, Error> {
+    let mut paths = Vec::new();
+    for mount in body.host_config.iter().flat_map(|host| host.mounts.iter().flatten()) {
+        if !exists(client, mount.source.as_deref().unwrap_or_default()).await? {
+            paths.extend(mount.target.clone());
+        }
+    }
+    Ok(paths)
 }
 
 /// A volume with a container's label is removed with that container.

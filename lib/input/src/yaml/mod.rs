@@ -141,6 +141,11 @@ impl Node {
         })
     }
 
+    /// Whether it is the word `null`. An empty value may be a mistake, such as one that begins with `#`.
+    pub fn is_written_null(&self) -> bool {
+        self.is_null() && self.scalar().is_some_and(|scalar| scalar.text.eq_ignore_ascii_case("null"))
+    }
+
     /// The text of a scalar that is not null.
     pub fn text(&self) -> Option<&str> {
         if self.is_null() {

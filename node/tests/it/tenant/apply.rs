@@ -1,5 +1,9 @@
 //! `jeroboam apply` and `jeroboam export`
 
+mod data;
+mod draw;
+mod edits;
+mod flags;
 mod repairs;
 mod round_trip;
 
@@ -115,7 +119,7 @@ fn a_file_converges_and_a_mistake_prevents_every_change() {
     assert_eq!(tenant.json("container show web")["status"], "Running");
     let grown = file.replace("count: 1", "count: 3").replace("none}", "none, tags: new}");
     for (old, new, message) in [
-        ("replicas: 1", "volumes: [{mount_path: /a}]", "f:8: container apps/web: volumes cannot be changed"),
+        ("replicas: 1", "volumes: [{mount_path: '/a:/b'}]", "f:8: container apps/web: mount_path: "),
         ("replicas: 1", "memory: 1k", "f:8: container apps/web: memory must"),
         ("max_node_count: 3", "max_node_count: 2", "f:14: nodegroup big/pool: "),
         ("id: heat", "id: haet", "f:10: cluster big: template \"haet\" is not"),
@@ -151,15 +155,19 @@ fn a_file_converges_and_a_mistake_prevents_every_change() {
     assert_eq!(tenant.text("apply -f f"), UNCHANGED);
 
     assert_eq!(tenant.save("clusters: [{name: big}]").text("apply -f f"), UNCHANGED);
-    assert_eq!(tenant.json("apply -f f --prune")["diff"], json!(["- nodegroup big/pool"]));
     assert_eq!(
-        tenant.save("clusters: [{name: big}, {name: apps}]").json("apply -f f --prune")["diff"],
-        json!(["- container apps/web"])
+        tenant.json("apply -f f --prune")["diff"],
+        json!(["- nodegroup big/pool", "#     the data on its nodes' disks is deleted"])
+    );
+    assert_eq!(
+        tenant.save("clusters: [{name: big}, {name: apps}]").json("apply -f f --prune")["diff"][0],
+        "- container apps/web"
     );
 
     tenant.backend.play(Script { stack_failed: 100, ..tenant.backend.script() });
     tenant.save("clusters: [{name: big, node_count: 3}]").fails("apply -f f", 1, "ended as FAILED");
-    tenant.save("clusters: [{name: big}]").fails("apply -f f", 1, "UPDATE_FAILED");
+    let unchanged = "clusters: [{name: big, node_count: 2, labels: {availability_zone: nova}}]";
+    tenant.save(unchanged).fails("apply -f f", 1, "UPDATE_FAILED");
 }
 
 #[test]
@@ -190,7 +198,7 @@ fn a_member_and_an_administrator_of_keystone_apply_only_to_their_own_projects() 
 clusters: [{name: apps, cluster_template_id: docker, containers: [{name: web, image: busybox}]}]";
     tenant.save(file);
     for user in ["demo", "admin"] {
-        assert_eq!(said(&run(user, "export")), "templates: []\nclusters: []\n");
+        assert_eq!(said(&run(user, "export")), "version: 2\ntemplates: []\nclusters: []\n");
         assert!(said(&run(user, "apply -f f")).contains("+ container apps/web\n"));
         assert_eq!(said(&run(user, "apply -f f --prune")), UNCHANGED);
     }

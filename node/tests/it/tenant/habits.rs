@@ -197,3 +197,54 @@ fn names_and_problems_on_real_nodes_of_a_swarm() {
     }
     check_problems(&tenant);
 }
+
+#[test]
+fn a_job_keeps_its_outputs_apart_and_an_unreachable_name_gets_a_warning() {
+    with_cluster(|tenant| {
+        let job = "sh -c 'echo dump; echo complaint >&2'";
+        let (status, output, errors) = tenant
+            .piped(&format!("container run --cluster web --rm --name my.app {BUSYBOX} {job}"), Vec::new());
+        assert_eq!((status, &output[..]), (Some(0), &b"dump\n"[..]));
+        assert!(
+            errors.contains("complaint\n") && errors.contains("cannot reach it by this name"),
+            "{errors}"
+        );
+    });
+}
+
+/// Returns the most memory that a process has had, in KiB.
+fn peak_memory(pid: u32) -> u64 {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    line.trim_end_matches("kB").trim().parse().unwrap()
+}
+
+#[test]
+fn a_log_of_100_mb_is_printed_to_its_last_line_with_flat_memory() {
+    const LINES: usize = 25_000;
+    const MAX_GROWTH_KIB: u64 = 30 << 10;
+    with_cluster(|tenant| {
+        let job = format!("sh -c 'yes $(printf %04000d 0) | head -n {LINES}; echo FATAL'");
+        tenant.text(&format!("container run --cluster web --name loud {BUSYBOX} {job}"));
+        tenant.until("loud", |shown| shown["state"] == "stopped");
+        let member = tenant.members[0].program.id().unwrap();
+
+        let mut logs = tenant.command("container logs loud").stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(logs.stdout.take().unwrap()).lines().map(Result::unwrap);
+        let mut memory_after = |count: usize| {
+            assert_eq!(lines.by_ref().take(count).filter(|line| line.len() == 4000).count(), count);
+            [peak_memory(logs.id()), peak_memory(member)]
+        };
+        // With 1,000 lines left, the client is still waiting for its reader.
+        let (early, late) = (memory_after(100), memory_after(LINES - 1100));
+        assert!(
+            late[0] - early[0] < MAX_GROWTH_KIB && late[1] - early[1] < MAX_GROWTH_KIB,
+            "{early:?} {late:?}"
+        );
+        assert_eq!(lines.skip(1000).collect::<Vec<_>>(), ["FATAL"]);
+        assert!(logs.wait().unwrap().success());
+
+        let newest = tenant.json("container logs loud");
+        assert!(newest["truncated"] == true && newest["output"].as_str().unwrap().ends_with("FATAL\n"));
+    });
+}

@@ -24,6 +24,7 @@ const DOCKER: &[(&str, &str, &str)] = &[
     ("container.show", "GET", "/containers/*/json"),
     ("container.logs", "GET", "/containers/*/logs"),
     ("container.remove", "DELETE", "/containers/*"),
+    ("container.rename", "POST", "/containers/*/rename"),
     ("container.start", "POST", "/containers/*/start"),
     ("container.stop", "POST", "/containers/*/stop"),
     ("container.restart", "POST", "/containers/*/restart"),

@@ -13,6 +13,10 @@ use super::{
     swarm::Swarm,
 };
 
+/// The engine's clock stands a day after every start, so no update waits for a replica to settle.
+const ENGINE_TIME: &str = "2026-01-02T00:00:00Z";
+const START_TIME: &str = "2026-01-01T00:00:00Z";
+
 /// A line of Docker's listing, read from the labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
@@ -153,6 +157,7 @@ impl World {
             "container.show" => self.find(key).map_or_else(no_container, |(id, one)| looked(shown(id, one))),
             "container.create" => self.make_container(key, body),
             "container.remove" => self.remove_container(key),
+            "container.rename" => self.rename_container(key, request.parameter("name").unwrap_or_default()),
             "container.logs" => self.find(key).map_or_else(no_container, |_| looked(Value::Null)),
             "volume.list" => looked(self.list_volumes(label().as_deref())),
             "volume.show" => self
@@ -180,6 +185,7 @@ impl World {
             "Name": "scripted",
             "ServerVersion": "scripted",
             "OperatingSystem": "scripted",
+            "SystemTime": ENGINE_TIME,
             "NCPU": 2,
             "MemTotal": 1_u64 << 33,
         })
@@ -401,6 +407,17 @@ impl World {
         done(204, Value::Null, Outcome::Changed, name)
     }
 
+    fn rename_container(&mut self, key: &str, name: String) -> (Answer, Effect) {
+        let id = self.names.get(key).map_or(key, String::as_str).to_owned();
+        let Some(one) = self.containers.get_mut(&id) else { return nothing(404, "No such container") };
+        if self.names.contains_key(&name) {
+            return nothing(409, "Conflict. The container name is already in use");
+        }
+        self.names.remove(&std::mem::replace(&mut one.name, name.clone()));
+        self.names.insert(name.clone(), id);
+        done(204, Value::Null, Outcome::Changed, name)
+    }
+
     fn remove_container(&mut self, key: &str) -> (Answer, Effect) {
         let id = self.names.get(key).map_or(key, String::as_str).to_owned();
         let Some(gone) = self.containers.remove(&id) else { return nothing(404, "No such container") };
@@ -412,9 +429,10 @@ impl World {
 }
 
 fn shown(id: &str, one: &Container) -> Value {
+    let started = matches!(one.state, "running" | "paused").then_some(START_TIME);
     json!({
         "Id": id, "Name": format!("/{}", one.name), "Config": {"Labels": one.labels, "Image": one.image},
-        "State": {"Status": one.state, "Error": "", "ExitCode": 0, "OOMKilled": false},
+        "State": {"Status": one.state, "Error": "", "ExitCode": 0, "OOMKilled": false, "StartedAt": started},
         "NetworkSettings": {"Networks": {}},
     })
 }

@@ -1,4 +1,4 @@
-# The shape of the projects that round_trip.rs draws. Keys and strings are regular expressions; one that starts with = gives JSON.
+# The shape of the projects that draw.rs draws. Keys and strings are regular expressions; one that starts with = gives JSON.
 # A key that ends with ? is optional. A list has pairs of a count and a shape. IMAGE, OTHER_IMAGE and VOLUME become IDs.
 parts:
   - &text '1\.30|007|0x1F|1e3|12:30|2027-01-01|[Nn]o|null|~|<<|---|[ -~]{1,12}|[-a :#"\\\n\r\té“”😀\x1b\x85\xa0\u2028\ufeff]{1,6}'
@@ -16,6 +16,7 @@ parts:
     cpus?: '[1-4]|[01]?\.[1-9]0?'
     memory?: '[4-9][0-9]?[mMgG]|8388608'
     restart_policy?: no|on-failure|always|unless-stopped
+    stop_timeout?: *number
     environment?: *pairs
     ports?: [2, {container_port: *number, 'protocol?': tcp|udp}]
     health_check?: {command: *command, 'interval?': *number, 'timeout?': *number, 'retries?': *number, 'start_period?': '=[0-9]'}
@@ -23,13 +24,14 @@ parts:
 file:
   templates:
     - 1
-    - {name: docker, coe: swarm, driver: local, image_id: none, volume_driver: rexray, labels: {inherited: *text}}
+    - &docker {name: docker, coe: swarm, driver: local, image_id: none, volume_driver: rexray, labels: {inherited: *text}}
     - 1
     - &heat {name: heat, coe: swarm-mode, driver: heat, image_id: IMAGE, external_network_id: public, labels: {inherited: *text}}
     - 1
-    - {<<: *heat, name: cinder, coe: swarm, tls_disabled: true, volume_driver: cinder}
+    - &cinder {<<: *heat, name: cinder, coe: swarm, tls_disabled: true, volume_driver: cinder}
     - 40
-    - name: *name
+    - &template
+      name: *name
       coe: swarm|swarm-mode|mesos
       driver?: heat
       image_id: *text
@@ -61,7 +63,8 @@ file:
       labels?: *pairs
   clusters:
     - 8
-    - name: '[a-z][-a-z0-9_.]{8}'
+    - &local
+      name: '[a-z][-a-z0-9_.]{8}'
       cluster_template_id: docker
       flavor_id?: *text
       master_flavor_id?: *text
@@ -77,15 +80,18 @@ file:
       labels?: *pairs
       containers:
         - 2
-        - <<: *container
+        - &replicated
+          <<: *container
           replicas?: '=[1-3]'
           volumes?: [1, {mount_path: '/[a-z]{8}', name: *word, 'read_only?': *flag}]
         - 1
-        - <<: *container
+        - &single
+          <<: *container
           ports?: [1, {container_port: *number, host_port: '=[2-8][0-9]{3}'}]
           volumes?: [2, {mount_path: '/[a-z]{8}', 'size?': *number, 'type?': *word}]
     - 2
-    - name: *word
+    - &large
+      name: *word
       cluster_template_id: heat
       node_count: '=[1-3]'
       master_count: '=1|3'
@@ -94,7 +100,8 @@ file:
       labels?: {of_cluster: *text}
       nodegroups:
         - 5
-        - name: *word
+        - &group
+          name: *word
           role?: worker|no|007
           node_count?: '=[12]'
           min_node_count?: '=[01]'
@@ -107,6 +114,17 @@ file:
           node_labels?: *pairs
           node_taints?: [2, {key: *text, 'value?': '[ -~]{0,2}', effect: NoSchedule|PreferNoSchedule|NoExecute}]
     - 1
-    - name: *word
+    - &attached
+      name: *word
       cluster_template_id: cinder
       containers: [1, {name: *word, image: busybox, volumes: [1, {mount_path: /data, id: VOLUME}]}]
+# Two of these make an edit. They go through `apply`, which waits for each object, so they have fewer.
+edited:
+  templates: [1, *docker, 1, *heat, 1, *cinder, 8, *template]
+  clusters:
+    - 2
+    - {<<: *local, containers: [1, *replicated, 1, *single]}
+    - 1
+    - {<<: *large, master_count: '=1', nodegroups: [2, *group]}
+    - 1
+    - *attached
