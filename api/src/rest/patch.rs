@@ -163,8 +163,9 @@ fn read(item: Value) -> Result<Operation, Error> {
         "remove" => Verb::Remove,
         _ => return Err(Error::invalid("op must be add, replace or remove")),
     };
-    let (root, entry) =
-        split(&path).ok_or_else(|| Error::invalid(format!("invalid path {:?}", shortened(&path))))?;
+    let remedy = "for a key with other characters than letters, digits, - and _, replace the whole field";
+    let invalid = || Error::invalid(format!("invalid path {:?}; {remedy}", shortened(&path)));
+    let (root, entry) = split(&path).ok_or_else(invalid)?;
     match value {
         Some(Value::Null | Value::Float(_)) if verb != Verb::Remove => {
             Err(Error::invalid("value must be a string or an integer"))

@@ -120,3 +120,31 @@ async fn it_is_refused_if_the_state_could_not_be_kept() {
     assert!(answer.text.contains("time zone"), "{}", answer.text);
     OwnedCluster::create("heat", "kubernetes", json!({})).await.act("hibernate").await.is(400);
 }
+
+#[tokio::test]
+async fn a_label_that_hibernates_the_cluster_says_so_and_a_group_cannot_have_it() {
+    let cluster = native().await;
+    cluster.report_address().await;
+    let warning = |answer: Answer| answer.header("jeroboam-warning").unwrap_or_default().to_owned();
+    let labels = json!({"awake_hours": "never", "deletion_protection": "true"});
+    let group = json!({"name": "pool", "node_count": 0, "labels": labels});
+    let of_group = warning(cluster.send("POST", "/nodegroups", &group, true).await.is(200));
+    assert!(
+        of_group.contains("label awake_hours") && of_group.contains("label deletion_protection"),
+        "{of_group}"
+    );
+
+    // A new cluster would stay awake for five minutes.
+    cluster.resize(json!({"node_count": 3})).await.is(202);
+    cluster.end(State::Succeeded).await;
+    for (hours, sleeps) in [("always", false), ("never", true)] {
+        let plan = cluster.send("PATCH", "", &set("/labels/awake_hours", hours), true).await.is(200);
+        assert_eq!(warning(plan).contains("all servers are deleted"), sleeps);
+    }
+    cluster.send("PATCH", "", &set("/labels/awake_hours", "never"), false).await.is(202);
+    cluster.end(State::Succeeded).await;
+    assert_eq!(cluster.get("").await["hibernation_due"], "hibernate");
+    cluster.act("hibernate").await.is(202);
+    assert_eq!(cluster.get("").await["hibernation_due"], Value::Null);
+    assert!(cluster.act("wake").await.is(409).text.contains("is hibernating"));
+}

@@ -278,7 +278,10 @@ fn list(client: &Client, name: Option<&str>, status: Option<&str>, width: &Width
         note!("jeroboam: warning: these clusters belong to several projects; --wide shows them");
     }
     let rows = clusters.iter().map(|cluster| &cluster.json);
-    client.output.print(&clusters, &width.list(rows, &COLUMNS, "project_id"))
+    let mut columns = COLUMNS.to_vec();
+    // Last, because scripts may read the other columns by their position.
+    columns.extend(clusters.iter().any(|cluster| cluster.hibernation.is_some()).then_some("hibernation"));
+    client.output.print(&clusters, &width.list(rows, &columns, "project_id"))
 }
 
 impl Cluster {

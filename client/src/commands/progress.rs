@@ -24,6 +24,8 @@ use crate::{
 
 /// A long operation is polled this often.
 const SLOW_POLL: Duration = Duration::from_secs(3);
+/// A schedule acts within seconds, or within minutes if hundreds of clusters share it.
+const MAX_SCHEDULE_WAIT: Duration = Duration::from_mins(15);
 
 #[derive(Debug)]
 pub(super) struct Progress<'a> {
@@ -79,16 +81,36 @@ impl<'a> Progress<'a> {
                 last = Some(self.of_operation(operation)?);
             }
         }
+        // A change of the label `awake_hours` has its effect only in a further operation.
+        let cluster: Option<Cluster> = self.api.find(&Request::get(&["clusters", &self.cluster.uuid])?)?;
+        let is_scheduled = |cluster: Cluster| {
+            cluster.hibernation_due.is_some() || (cluster.hibernation.is_some() && cluster.is_busy())
+        };
+        if cluster.is_some_and(is_scheduled) {
+            self.of_cluster()?;
+        }
         Ok(last)
     }
 
     /// Waits until the cluster is idle or deleted, and fails if its status is a failure.
     pub(super) fn of_cluster(&mut self) -> Result<(), Error> {
+        let mut due_since = None;
         loop {
             let cluster: Option<Cluster> =
                 self.api.find(&Request::get(&["clusters", &self.cluster.uuid])?)?;
             self.print_events()?;
             let Some(cluster) = cluster else { return Ok(()) };
+            if let Some(action) = cluster.hibernation_due.as_deref().map(printable) {
+                if due_since.get_or_insert_with(Instant::now).elapsed() > MAX_SCHEDULE_WAIT {
+                    return Err(self.failure(
+                        &format!("its schedule has not made it {action}; ask for that yourself"),
+                        None,
+                    ));
+                }
+                self.print_change("awake_hours", &format!("waiting for the cluster to {action}"));
+                self.pause()?;
+                continue;
+            }
             let status = printable(&cluster.status);
             if status.ends_with("_COMPLETE") && !status.starts_with("ROLLBACK") {
                 return Ok(());

@@ -31,6 +31,16 @@ pub enum Action {
     Wake,
 }
 
+impl Action {
+    /// Returns the name of its request.
+    pub const fn word(self) -> &'static str {
+        match self {
+            Self::Hibernate => "hibernate",
+            Self::Wake => "wake",
+        }
+    }
+}
+
 impl AwakeHours {
     /// Parses the label. The error completes "must be".
     pub fn read(text: &str) -> Result<Self, &'static str> {

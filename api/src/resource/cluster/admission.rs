@@ -103,6 +103,7 @@ pub(super) fn create(
     container_network::check(call, driver, subject, None)?;
     snapshot_schedule(call, driver, &cluster.labels)?;
     hibernation::check_schedule(call, driver, subject, masters)?;
+    hibernation::announce_first_sleep(call, driver, subject);
     if let Some(ranges) = ranges(call, driver, subject) {
         ranges.check_capacity(masters.saturating_add(workers)).map_err(Error::invalid)?;
         driver::check(call, driver, |driver| match driver.own_subnet(subject) {
@@ -503,6 +504,10 @@ fn ignored_labels<'l>(
     validate_labels(labels)?;
     let is_declared = driver::capabilities(call, driver).is_some();
     let mut ignored = Vec::new();
+    let protection = labels::DELETION_PROTECTION;
+    if matches!(setting(protection.name), Setting::Group(_)) && protection.is_on(labels) {
+        ignored.push(format!("label {} (only a whole cluster can be protected)", protection.name));
+    }
     for (name, value) in labels::requested(labels) {
         // A driver without a declaration is not trusted with a security label.
         let is_doubtful = !is_declared && labels::restricts_access(name, value);

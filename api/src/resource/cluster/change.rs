@@ -123,6 +123,7 @@ pub(crate) async fn command(
     let mut changed = cluster.clone();
     let mut changed_groups = groups.clone();
     target.apply(&mut changed, &mut changed_groups);
+    hibernation::announce_schedule(call, &changed);
     let before = Records { cluster, template: &template, groups: &groups };
     let rows = ledger::rows(view, cluster.id, "")?;
     let after = Records { cluster: &changed, groups: &changed_groups, ..before };

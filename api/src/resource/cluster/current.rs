@@ -80,6 +80,10 @@ pub(crate) struct ClusterRow<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     hibernation: Option<&'static str>,
+    /// `hibernate` or `wake`, in the seconds before the label `awake_hours` starts that operation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "String")]
+    hibernation_due: Option<&'static str>,
 }
 
 impl<'a> ClusterRow<'a> {
@@ -108,6 +112,7 @@ impl<'a> ClusterRow<'a> {
             health_status: observed.health.map(common::health_word),
             merge_labels: false,
             hibernation: cluster.hibernation_stage().map(model::cluster::hibernation::Stage::word),
+            hibernation_due: super::hibernation::due(call, cluster).map(labels::awake_hours::Action::word),
         }
     }
 }

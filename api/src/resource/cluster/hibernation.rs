@@ -1,6 +1,9 @@
 //! Hibernation: `POST /v1/clusters/{cluster}/actions/hibernate` and `…/wake`. Not part of Magnum's API.
 
-use model::{Class, Command, command::ClusterHibernation, driver::Subject, id::OperationId, template};
+use labels::awake_hours::{self, Action, AwakeHours};
+use model::{
+    Class, Command, cluster::Cluster, command::ClusterHibernation, driver::Subject, id::OperationId, template,
+};
 
 use super::{
     actions::{AcceptedOrPlanned, answer},
@@ -27,6 +30,11 @@ async fn request(call: &Call<'_>, wakes: bool) -> Result<AcceptedOrPlanned, Erro
         let cluster = &details.cluster;
         call.allow_cluster("cluster:resize", cluster)?;
         driver::require_maintenance(call, &cluster.driver, "hibernate a cluster")?;
+        if let Some(refusal) =
+            model::cluster::hibernation::refusal(cluster).filter(|_| cluster.operation.is_some())
+        {
+            return Err(Error::class(Class::Conflict, refusal).coded("cluster-hibernated"));
+        }
         if cluster.hibernation.is_none() && !wakes {
             let template = template::query::by_id(view, cluster.template_id)?.unwrap_or_default().spec;
             require_storage(
@@ -80,4 +88,35 @@ pub(super) fn check_schedule(
         require_storage(call, driver, subject, masters)?;
     }
     Ok(())
+}
+
+/// Returns the request that the cluster's owner is about to make for its schedule.
+pub(super) fn due(call: &Call<'_>, cluster: &Cluster) -> Option<Action> {
+    awake_hours::due(cluster, call.app.handle.platform().wall.now_ms())
+}
+
+/// Warns if a change lets the schedule act, because the plan of the change itself has no server.
+pub(super) fn announce_schedule(call: &Call<'_>, changed: &Cluster) {
+    match due(call, changed) {
+        Some(Action::Hibernate) => {
+            call.warn(
+                "by its awake_hours, the cluster hibernates next: all pods stop, and all servers are deleted",
+            );
+        }
+        Some(Action::Wake) => call.warn("by its awake_hours, the cluster wakes next, with new servers"),
+        None => {}
+    }
+}
+
+/// Warns of a new cluster whose schedule excludes the present time.
+pub(super) fn announce_first_sleep(call: &Call<'_>, driver: &str, subject: Subject<'_>) {
+    let label = labels::AWAKE_HOURS;
+    let text = label.given(&subject.cluster.labels).filter(|_| label.applies(subject));
+    let hours = text.and_then(|text| AwakeHours::read(text).ok());
+    let now_ms = call.app.handle.platform().wall.now_ms();
+    if hours.is_some_and(|hours| !hours.includes(now_ms)) && driver::maintains_clusters(call, driver) {
+        call.warn(
+            "its awake_hours exclude the present time, so the cluster hibernates soon after its creation",
+        );
+    }
 }
