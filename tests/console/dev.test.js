@@ -129,7 +129,7 @@ for (const width of [1280, 375]) {
     await submit(page, { Name: 'web' });
     await statusIs(page, 'Create complete');
     // A Docker Engine has one node, whatever is requested.
-    assert.deepEqual(await page.getByRole('main').getByRole('button').allTextContents(), ['Delete', 'Run container']);
+    assert.deepEqual(await page.getByRole('main').getByRole('button').allTextContents(), ['Protect', 'Delete', 'Run container']);
     await button(page, 'Run container').click();
     await submit(page, { Volumes: 'data', Name: 'hello', Image: setting('BUSYBOX') });
     await page.getByRole('dialog').getByText('The volume “data” must have a form').waitFor();

@@ -87,6 +87,12 @@ test('a cluster is created, resized and deleted', async (t) => {
   await until('five nodes are shown', async () => (await nodes.count()) === 5);
   assert.equal(await region(page, 'Operations').locator('summary').getByText('Succeeded').count(), 2);
 
+  await button(page, 'Protect').click();
+  await confirm(page, 'Protect');
+  await button(page, 'Delete').waitFor({ state: 'detached' });
+  await button(page, 'Unprotect').click();
+  await confirm(page, 'Unprotect');
+
   await button(page, 'Delete').click();
   await submit(page, { 'Type the cluster’s name to confirm': 'other' });
   await page.getByRole('dialog').getByText('The name is web').waitFor();
@@ -162,7 +168,7 @@ test('a failed creation shows its reason and is retried', async (t) => {
   const uuid = await group.createCluster('blue-token', 'blue-retried', 'standard');
   await visit(page, `/clusters/${uuid}`);
   await statusIs(page, 'Create failed');
-  assert.deepEqual(await page.getByRole('main').getByRole('button').allTextContents(), ['Retry', 'Delete']);
+  assert.deepEqual(await page.getByRole('main').getByRole('button').allTextContents(), ['Retry', 'Protect', 'Delete']);
   await page.getByRole('alert').getByText((await group.call('blue-token', 'GET', `/v1/clusters/${uuid}`)).status_reason).waitFor();
   await region(page, 'Events').getByText('Failure', { exact: true }).first().waitFor();
   await visit(page, '/clusters');

@@ -15,6 +15,11 @@ const APPLY: &str = "apply -f f --prune --timeout 90s";
 /// Each refusal restores one field or more, so this is never reached.
 const MAX_REFUSALS: usize = 30;
 
+/// Draws a file in which no text is a variable.
+fn drawn(runner: &mut TestRunner) -> Value {
+    serde_json::from_str(&draw(runner, &shape("edited")).to_string().replace("${", "$(")).unwrap()
+}
+
 fn keys(one: &Value, other: &Value) -> BTreeSet<String> {
     [one, other]
         .iter()
@@ -122,7 +127,7 @@ fn assert_named(edited: &Value, fresh: &Value, kept: &[String]) -> usize {
 
 fn assert_edits_converge(version: u32) {
     let mut runner = TestRunner::deterministic();
-    let pairs = Vec::from_iter((0..rounds()).map(|_| [(); 2].map(|()| draw(&mut runner, &shape("edited")))));
+    let pairs = Vec::from_iter((0..rounds()).map(|_| [(); 2].map(|()| drawn(&mut runner))));
     assert_covers_schema(pairs.as_flattened());
     for [mut old, mut new] in pairs {
         old["version"] = json!(version);
