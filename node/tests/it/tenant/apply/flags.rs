@@ -66,13 +66,33 @@ fn with_cluster() -> Tenant {
     tenant
 }
 
+/// Returns the containers that no plan refuses. They share one file, in which each has a line.
+fn accepted(tenant: &Tenant, mut containers: Vec<Value>) -> Vec<Value> {
+    while !containers.is_empty() {
+        let lines = String::from_iter(containers.iter().map(|container| format!("  - {container}\n")));
+        tenant.save(&format!("clusters:\n- name: apps\n  containers:\n{lines}"));
+        let plan = tenant.command("apply -f f --plan").output().unwrap();
+        if plan.status.code() != Some(2) {
+            break;
+        }
+        let errors = String::from_utf8(plan.stderr).unwrap();
+        let mistakes = Vec::from_iter(errors.lines().filter(|line| !line.contains("warning: ")));
+        let is_refused =
+            |line: usize| mistakes.iter().any(|mistake| mistake.contains(&format!("f:{line}: ")));
+        let count = containers.len();
+        let mut lines = 4..;
+        containers.retain(|_| !is_refused(lines.next().unwrap()));
+        assert!(containers.len() < count, "{errors}");
+    }
+    containers
+}
+
 #[test]
 fn a_value_that_a_flag_refuses_is_refused_in_a_file_before_the_first_change() {
     let tenant = with_cluster();
-    let mut accepted = Vec::new();
     for (flag, fields) in SETTINGS {
-        let mut refusals = 0;
-        for text in VALUES {
+        let mut refused = Vec::new();
+        for (number, text) in VALUES.into_iter().enumerate() {
             // A file's plain number is a time in seconds, where a flag needs the unit.
             let is_time = ["interval", "timeout", "period"].iter().any(|word| flag.ends_with(word));
             let unit = if is_time && text.parse::<i64>().is_ok() { "s" } else { "" };
@@ -81,22 +101,15 @@ fn a_value_that_a_flag_refuses_is_refused_in_a_file_before_the_first_change() {
             if tenant.command(&line).output().unwrap().status.success() {
                 continue;
             }
-            refusals += 1;
             let value = text.parse::<i64>().map_or(json!(text), Value::from);
-            let mut container = json!({"name": "second", "image": "busybox"});
+            let mut container = json!({"name": format!("c{number}"), "image": "busybox"});
             let fields: Value = serde_json::from_str(&fields.replace('%', &value.to_string())).unwrap();
             container.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
-            let containers = json!([{"name": "first", "image": "busybox"}, container]);
-            let file = json!({"clusters": [{"name": "apps", "containers": containers}]});
-            if tenant.save(&file.to_string()).command("apply -f f --plan").output().unwrap().status.code()
-                != Some(2)
-            {
-                accepted.push(fields.to_string());
-            }
+            refused.push(container);
         }
-        assert!(refusals > 0, "{flag}");
+        assert!(!refused.is_empty(), "{flag}");
+        assert_eq!(accepted(&tenant, refused), [] as [Value; 0], "{flag}");
     }
-    assert_eq!(accepted, [""; 0]);
 }
 
 #[test]
