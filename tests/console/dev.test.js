@@ -150,9 +150,9 @@ for (const width of [1280, 375]) {
     await assertLayout(page);
     await button(page, 'Stop').click();
     await statusIs(page, 'Stopped');
-    assert.deepEqual(await page.getByRole('main').getByRole('button').allInnerTexts(), ['Start', 'Delete', 'Download']);
+    assert.deepEqual(await page.getByRole('main').getByRole('button').allInnerTexts(), ['Start', 'Edit', 'Delete', 'Download']);
 
-    await follow('Its cluster');
+    await follow('Cluster web');
     await region(page, 'Containers').getByText('Stopped').waitFor();
     await region(page, 'Events').getByRole('row', { name: /operation.ended.* hello/ }).first().waitFor();
     await region(page, 'Events').getByRole('row', { name: /cluster.warning Warning/ }).first().waitFor();
@@ -169,6 +169,7 @@ for (const width of [1280, 375]) {
     await follow('web');
     await follow('hello');
     await button(page, 'Delete').click();
+    await page.getByRole('dialog').getByText('the data in its volume /data, its file system').waitFor();
     await confirm(page, 'Delete');
     await region(page, 'Containers').getByText('No containers').waitFor();
     await region(page, 'Operations').locator('summary', { hasText: 'Container stop' }).getByText('hello').waitFor();
@@ -189,7 +190,7 @@ for (const width of [1280, 375]) {
     await submit(page, { Name: 'web' });
     await button(page, 'Run container').click();
     const Command = String.raw`sh -c 'trap exit TERM; printf "\033[32mINFO\033[0m up\n\033[2J\033[Hid "; cat /proc/sys/kernel/random/uuid; sleep 600 & wait'`;
-    await submit(page, { Name: 'sick', Image: setting('BUSYBOX'), Replicas: '2', 'Health check': 'sh -c "echo no database; exit 1"', Command });
+    await submit(page, { Name: 'sick', Image: setting('BUSYBOX'), Replicas: '2', 'Health check': String.raw`sh -c 'printf "no \033[31mdatabase"; exit 1'`, Command });
 
     await logs.getByText(/^INFO up\sid \S+$/).waitFor();
     assert.equal(await colorOf(logs, 'INFO'), 'rgb(20, 108, 67)');
@@ -210,8 +211,14 @@ for (const width of [1280, 375]) {
     await assertLayout(page);
     await problems.getByRole('link', { name: 'sick' }).click();
     await page.getByRole('alert').getByText('no database').waitFor();
-    await page.getByRole('link', { name: 'Its cluster' }).click();
+    await page.getByRole('link', { name: 'Cluster web' }).click();
     await region(page, 'Containers').getByRole('row', { name: 'no database' }).locator('.badge.warn', { hasText: 'Unhealthy' }).waitFor();
+    await page.locator('.title').getByText('1 container failing').waitFor();
+    assert.equal(await page.locator('.title .good').count(), 0);
+    for (const word of await region(page, 'Containers').locator('.name, .image').all()) {
+      const height = (await word.boundingBox())?.height ?? 0;
+      assert.ok(height > 0 && height < 30, 'a name takes one line');
+    }
     await region(page, 'Events').getByRole('row', { name: /container.observed Warning.* sick .*no database/ }).first().waitFor();
     await assertLayout(page);
 
@@ -229,5 +236,11 @@ for (const width of [1280, 375]) {
     await button(page, 'Roll back').click();
     await page.getByRole('dialog').getByRole('button', { name: 'Roll back' }).click();
     await page.getByRole('alert').getByText(/\d+ restarts/).waitFor();
+
+    await button(page, 'Edit').click();
+    await page.getByRole('dialog').getByLabel('Command').fill('sh -c "trap exit TERM; sleep 600 & wait"');
+    await submit(page, { Memory: '64m' });
+    await region(page, 'Details').getByText('64m').waitFor();
+    await statusIs(page, 'Running');
   });
 }

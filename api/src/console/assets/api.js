@@ -15,7 +15,7 @@
  * @typedef {{uuid: string, name: string | null, image: string, command: string | null, status: string, memory: string | null,
  *   environment: Record<string, string> | null, created_at: string, status_reason?: string, exit_code?: number, health?: string,
  *   replicas?: number, running_replicas?: number, restart_policy?: string, state?: string, problem?: Problem, rollout?: {failure: string | null},
- *   volumes?: {mount_path: string, name: string | null, size: number | null, read_only: boolean}[],
+ *   volumes?: {mount_path: string, name: string | null, id: string | null, size: number | null, read_only: boolean}[],
  *   ports?: {container_port: number, host_port: number, protocol: string, addresses: string[]}[]}} Container
  * @typedef {{cause: string, remedy: string}} Problem
  * @typedef {{uuid: string, name: string, coe: string, image_id: string, public: boolean, project_id: string, labels: Record<string, string>} &

@@ -4,7 +4,7 @@ import { openCreateDialog } from './cluster-actions.js';
 import { h } from './dom.js';
 import { words } from './format.js';
 import { keepFresh } from './live.js';
-import { problemCard } from './problems.js';
+import { clusterProblem, problemCard } from './problems.js';
 import { badge, clusterHref, emptyState, relativeTime, statusBadge, table } from './widgets.js';
 
 /** @import { Cluster, Reader, Session } from './api.js' */
@@ -77,8 +77,9 @@ function view({ clusters, hasPrevious, hasNext }, query, session) {
     h('a', { class: 'button', role: 'link', href: enabled && href(query, changes), 'aria-disabled': !enabled && 'true' }, label);
   const rows = table(clusters, (cluster) => cluster.uuid, [
     [sortLink('Name', 'name'), (cluster) => h('a', { class: 'name', href: clusterHref(cluster.uuid) }, cluster.name || cluster.uuid), sorted('name')],
-    ['Status', (cluster) => statusBadge(cluster.status)],
+    ['Status', (cluster) => statusBadge(cluster.status, clusterProblem(cluster) !== null)],
     ['Health', (cluster) => (cluster.hibernation ? badge('neutral', words(cluster.hibernation)) : statusBadge(cluster.health_status))],
+    ['Version', (cluster) => Boolean(cluster.coe_version) && h('span', { class: 'term' }, cluster.coe_version)],
     ['Masters requested', (cluster) => cluster.master_count],
     ['Workers requested', (cluster) => cluster.node_count],
     session.all_projects && ['Project', (cluster) => h('code', {}, cluster.project_id)],

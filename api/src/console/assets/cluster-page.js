@@ -7,7 +7,7 @@ import { openDeleteDialog, openProtectionDialog } from './cluster-deletion.js';
 import { CONTAINERS_MAX, containerCard } from './containers.js';
 import { openConfirmDialog } from './dialog.js';
 import { h } from './dom.js';
-import { dateTime, duration, words } from './format.js';
+import { count, dateTime, duration, uncolored, words } from './format.js';
 import { announce, keepFresh } from './live.js';
 import { groupCard, openResizeDialog, resizable } from './node-groups.js';
 import { clusterProblem } from './problems.js';
@@ -102,13 +102,17 @@ function operationButtons({ operation, kind, state, roll }, allowed) {
  * @param {Session['allowed']} allowed
  * @param {Session['allowed']} inProject
  */
-function heading({ cluster, features, groups, operations }, allowed, inProject) {
+function heading({ cluster, features, groups, operations, containers, workloads }, allowed, inProject) {
+  const parts = [...(containers ?? []), ...(workloads || []).flatMap(({ rows }) => rows)];
+  const failing = parts.filter((part) => part.problem).length;
+  const hasFailure = failing > 0 || clusterProblem(cluster) !== null;
   const latest = operations?.find((operation) => !operation.container && !operation.workload);
   const health = (cluster.health_status ?? 'UNKNOWN') === 'UNKNOWN' ? 'HEALTH_UNKNOWN' : cluster.health_status;
   const [kubeconfig, sized] = [kubeconfigAction(cluster, features, allowed), resizable(groups ?? [], features)];
   return h('div', { class: 'heading' },
-    h('div', { class: 'title' }, h('h1', {}, cluster.name || cluster.uuid), statusBadge(cluster.status),
-      cluster.hibernation ? badge('neutral', words(cluster.hibernation)) : statusBadge(health),
+    h('div', { class: 'title' }, h('h1', {}, cluster.name || cluster.uuid), statusBadge(cluster.status, hasFailure),
+      cluster.hibernation ? badge('neutral', words(cluster.hibernation)) : statusBadge(health, hasFailure),
+      failing > 0 && badge('bad', `${count(failing, containers ? 'container' : 'workload')} failing`),
       features.is_protected && badge('neutral', 'Protected')),
     h('div', { class: 'buttons' },
       latest && operationButtons(latest, allowed),
@@ -187,6 +191,14 @@ function operationRow({ operation, kind, state, reason, stuck, accepted_ms, ende
     request_id !== '' && h('p', { class: 'muted' }, 'Request ', h('code', {}, request_id)));
 }
 
+/**
+ * An operation's row has its steps, and their events would push the warnings out of view.
+ * @param {ClusterEvent} event
+ */
+function isRoutine({ type, reason, outcome }) {
+  return ['operation.step.begun', 'operation.step.ended'].includes(type) && !reason && outcome !== 'failure';
+}
+
 /** @param {ClusterEvent} event */
 function severityBadge({ type, outcome, detail, reason }) {
   if (outcome === 'failure' || detail === 'Error') return badge('bad', 'Failure');
@@ -201,12 +213,12 @@ function severityBadge({ type, outcome, detail, reason }) {
  * @param {Cluster} cluster
  */
 function eventTable(events, subjects, cluster) {
-  return table(events.toReversed(), (event) => event.id, [
+  return table(events.filter((event) => !isRoutine(event)).toReversed(), (event) => event.id, [
     ['Time', (event) => h('time', {}, dateTime(event.time))],
     ['Event', (event) => h('div', { class: 'subject event' }, h('code', { class: 'term' }, event.type), severityBadge(event))],
     ['Object', ({ object, object_id, operation, name, detail }) =>
       (object === 'operation' && subjects.get(operation ?? '')) || name || (detail.startsWith('cluster.') && cluster.name) || object_id],
-    ['Detail', ({ detail, reason }) => (reason && !detail.includes(reason) ? `${detail}: ${reason}` : detail)],
+    ['Detail', ({ detail, reason }) => uncolored(reason && !detail.includes(reason) ? `${detail}: ${reason}` : detail)],
   ]);
 }
 

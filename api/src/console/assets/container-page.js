@@ -2,7 +2,7 @@
 
 import { ApiError, ENGINE_TIMEOUT_MS, createWriter, request } from './api.js';
 import { readContainer } from './classic.js';
-import { portList, stateBadge } from './containers.js';
+import { openEditDialog, portList, stateBadge } from './containers.js';
 import { accepted, openConfirmDialog, requestForm } from './dialog.js';
 import { h } from './dom.js';
 import { dateTime } from './format.js';
@@ -13,7 +13,7 @@ import { terminalCard } from './terminal.js';
 import { button, card, clusterHref, detailCard, emptyState, problemNotice, toast } from './widgets.js';
 
 /** @import { Features, Reader, Session } from './api.js' */
-/** @typedef {{container: ReturnType<typeof readContainer>, features: Features | null}} ContainerData */
+/** @typedef {{container: ReturnType<typeof readContainer>, features: Features | null, clusterName: string}} ContainerData */
 
 const LOG_POLL_MS = 3000;
 const COMMANDS_MAX = 50;
@@ -30,14 +30,24 @@ const ACTIONS = [
 /**
  * @param {Reader} reader
  * @param {string} uuid
- * @param {Features | null} known those of an earlier load; only the COE is used, which never changes
+ * @param {ContainerData | undefined} known an earlier load; of its features only the COE is used, which never changes
  * @returns {Promise<ContainerData>}
  */
 async function load(reader, uuid, known) {
   const container = readContainer(await reader.get(`v1/containers/${uuid}`));
   /** @type {Features | null} */
-  const features = known ?? await reader.getIfAllowed(`console/clusters/${container.cluster}`);
-  return { container, features };
+  const features = known?.features ?? await reader.getIfAllowed(`console/clusters/${container.cluster}`);
+  const clusterName = known?.clusterName ?? (await reader.getIfAllowed(`v1/clusters/${container.cluster}`))?.name ?? '';
+  return { container, features, clusterName };
+}
+
+/**
+ * Names the data that is deleted with a container.
+ * @param {ContainerData['container']} container
+ */
+function losses({ volumes = [] }) {
+  const own = volumes.filter(({ name, id }) => !name && !id).map(({ mount_path }) => `its volume ${mount_path}`);
+  return `This deletes the container, with the data in ${[...own, 'its file system and any volume that its image declares'].join(', ')}.`;
 }
 
 /**
@@ -55,7 +65,7 @@ function maskedVariables(environment) {
  * @param {Session['allowed']} allowed
  * @param {ReturnType<typeof createWriter>} write
  */
-function view({ container, features }, allowed, write) {
+function view({ container, features, clusterName }, allowed, write) {
   const [path, name] = [`v1/containers/${container.uuid}`, container.name || container.uuid];
   const possible = ACTIONS.filter(([, action, statuses]) =>
     allowed[`container:${action}`] && statuses.includes(container.status) && (action !== 'pause' || features?.coe === 'swarm'));
@@ -66,18 +76,19 @@ function view({ container, features }, allowed, write) {
     accepted(`${label} ${name}: accepted.`);
   };
   const remove = () => openConfirmDialog({
-    title: `Delete ${name}`, action: 'Delete', danger: true, text: 'This deletes the container and its own volumes.', method: 'DELETE', path,
+    title: `Delete ${name}`, action: 'Delete', danger: true, text: losses(container), method: 'DELETE', path,
     done: () => (location.hash = clusterHref(container.cluster)),
   });
   const rollBack = () => openConfirmDialog({
     title: `Roll back ${name}`, action: 'Roll back', text: 'This restores the settings from before its last update.', method: 'POST', path: `${path}/rollback`,
   });
   return [
-    h('a', { class: 'back', href: clusterHref(container.cluster) }, 'Its cluster'),
+    h('a', { class: 'back', href: clusterHref(container.cluster) }, `Cluster ${clusterName || container.cluster}`),
     h('div', { class: 'heading' },
       h('div', { class: 'title' }, h('h1', {}, name), stateBadge(container)),
       h('div', { class: 'buttons' },
         possible.map(([label, action]) => button(label, () => act(label, action))),
+        allowed['container:update'] && features?.coe !== 'mesos' && button('Edit', () => openEditDialog(container)),
         allowed['container:update'] && Boolean(container.rollout?.failure) && button('Roll back', rollBack),
         allowed['container:delete'] && button('Delete', remove, { style: 'caution' }))),
     h('div', { class: 'problem' }, container.problem && problemNotice(container.problem)),
@@ -127,16 +138,16 @@ export function containerPage(uuid, { allowed }, signal) {
   // Outside the refreshed content, which would lose the user's input.
   const [logs, terminal] = [logCard(uuid, signal), terminalCard(uuid, signal)];
   terminal.hidden = commands.hidden = true;
-  /** @type {Features | null} */
-  let features = null;
+  /** @type {ContainerData | undefined} */
+  let known;
   void keepFresh(content, signal, {
     async load(reader) {
-      const data = await load(reader, uuid, features).catch((error) => {
+      const data = await load(reader, uuid, known).catch((error) => {
         if (error instanceof ApiError && [403, 404].includes(error.status)) logs.refresh(null);
         throw error;
       });
-      features = data.features;
-      logs.refresh(allowed['container:logs'] && features?.coe !== 'mesos' ? data.container : null);
+      known = data;
+      logs.refresh(allowed['container:logs'] && data.features?.coe !== 'mesos' ? data.container : null);
       terminal.hidden = commands.hidden = !(allowed['container:execute'] && data.container.status === 'Running' && data.features?.coe !== 'mesos');
       document.title = `${data.container.name} · Jeroboam`;
       return data;

@@ -1,11 +1,11 @@
-// A cluster's containers, and the dialog that runs one.
+// A cluster's containers, and the dialogs that run and edit one.
 
 import { ENGINE_TIMEOUT_MS, createWriter } from './api.js';
 import { inCluster } from './classic.js';
 import { accepted, openDialog } from './dialog.js';
 import { h } from './dom.js';
-import { errorText } from './format.js';
-import { given, pairsField, parsePairs, textField } from './inputs.js';
+import { errorText, uncolored } from './format.js';
+import { given, pairsField, parsePairs, patchOf, textField } from './inputs.js';
 import { addressLink, button, field, listCard, statusBadge, table, toast } from './widgets.js';
 
 /** @import { Cluster, Container, Features, Session } from './api.js' */
@@ -99,6 +99,33 @@ function openRunDialog(cluster, features) {
   });
 }
 
+/** @param {Container} container */
+export function openEditDialog(container) {
+  const write = createWriter(ENGINE_TIMEOUT_MS);
+  const name = container.name || container.uuid;
+  const current = { ...container, environment: container.environment ?? {}, replicas: container.replicas ?? 1 };
+  openDialog({
+    title: `Edit ${name}`,
+    action: 'Save',
+    fields: [
+      h('p', {}, 'Any change but the number of replicas replaces them, one at a time. Only the data in their volumes stays.'),
+      textField('Image', 'image', { required: true, value: current.image }),
+      // The page behind the dialog has a field named `command`, and a name gives the field's ID.
+      textField('Command', 'line', { value: current.command }, 'Optional. Words are quoted as in a shell.'),
+      textField('Memory', 'memory', { value: current.memory }, 'Optional. A limit such as 64m.'),
+      textField('Replicas', 'replicas', { type: 'number', min: 1, max: 32, required: true, value: current.replicas }),
+      pairsField('Environment', 'environment', 'One key=value per line.', current.environment),
+    ],
+    async submit({ environment, line, ...values }) {
+      // An input drops the line breaks of its value, which is no edit.
+      const isEdited = line !== (current.command ?? '').replaceAll(/[\r\n]/g, '');
+      const wanted = { ...values, command: isEdited ? line : undefined, environment: parsePairs(environment) };
+      await write('PATCH', `v1/containers/${container.uuid}`, patchOf(current, wanted));
+      accepted(`Updating ${name}.`);
+    },
+  });
+}
+
 /**
  * @param {{cluster: Cluster, features: Features, containers?: Container[]}} data
  * @param {Session['allowed']} allowed
@@ -108,8 +135,8 @@ export function containerCard({ cluster, features, containers }, allowed) {
   return listCard('Containers', containers, canRun && button('Run container', () => openRunDialog(cluster, features)), (all) => [
     table(all.toSorted((a, b) => Number(!a.problem) - Number(!b.problem)), (container) => container.uuid, [
       ['Name', ({ uuid, name }) => h('a', { class: 'name', href: containerHref(uuid) }, name || uuid)],
-      ['State', (container) => [stateBadge(container), container.problem && h('p', { class: 'cause' }, container.problem.cause)]],
-      ['Image', (container) => h('code', {}, container.image)],
+      ['State', (container) => [stateBadge(container), container.problem && h('p', { class: 'cause' }, uncolored(container.problem.cause))]],
+      ['Image', (container) => h('code', { class: 'image' }, container.image)],
       ['Command', (container) => container.command && h('code', {}, container.command)],
       ['Ports', (container) => container.ports && portList(container)],
     ]),

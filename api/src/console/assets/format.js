@@ -53,3 +53,11 @@ export function errorText(error) {
   const message = error instanceof Error ? error.message : String(error);
   return message.endsWith('.') ? message : `${message}.`;
 }
+
+/**
+ * Removes the colour codes from a program's output, which only the logs and the terminal interpret.
+ * @param {string} text
+ */
+export function uncolored(text) {
+  return text.replaceAll(/\p{Cc}\[[0-9;]*m/gu, '');
+}

@@ -1,7 +1,7 @@
 // Elements that several pages use.
 
 import { h } from './dom.js';
-import { ago, dateTime, errorText, words } from './format.js';
+import { ago, dateTime, errorText, uncolored, words } from './format.js';
 
 /** @import { Attributes, Child } from './dom.js' */
 /** @typedef {'good' | 'busy' | 'warn' | 'bad' | 'neutral'} Tone Each tone has a shape as well as a colour. */
@@ -25,9 +25,11 @@ export function badge(tone, text) {
 /**
  * Shows a status, a health or an operation's state.
  * @param {string | null} term
+ * @param {boolean} hasFailure whether a part of its object fails, which no green badge may hide
  */
-export function statusBadge(term) {
-  return badge(TONES.find(([pattern]) => pattern.test(term ?? ''))?.[1] ?? 'neutral', words(term ?? 'unknown'));
+export function statusBadge(term, hasFailure = false) {
+  const tone = TONES.find(([pattern]) => pattern.test(term ?? ''))?.[1] ?? 'neutral';
+  return badge(hasFailure && tone === 'good' ? 'neutral' : tone, words(term ?? 'unknown'));
 }
 
 /**
@@ -82,7 +84,7 @@ export function chips(pairs) {
 
 /** @param {import('./api.js').Problem} problem */
 export function problemText({ cause, remedy }) {
-  return h('div', { class: 'diagnosis' }, h('p', {}, cause), h('p', { class: 'muted' }, h('b', {}, 'What to do: '), remedy));
+  return h('div', { class: 'diagnosis' }, h('p', {}, uncolored(cause)), h('p', { class: 'muted' }, h('b', {}, 'What to do: '), remedy));
 }
 
 /** @param {import('./api.js').Problem} problem */
