@@ -37,6 +37,15 @@ def office_template(image: str) -> str:
     return demo.template(f"office-{image}", image, "--master-lb-enabled", "--labels", labels)
 
 
+def time_creation() -> None:
+    """One creation of as many nodes as `hibernate_three` wakes, to compare the two times."""
+    twin = Cluster(demo, "twin")
+    template = demo.template("twin", "kubernetes", "--master-lb-enabled", "--labels", lived_in.LABELS)
+    twin.create(template, "--master-count", "3", "--node-count", "2")
+    log(f"{twin.name}: seconds with a kill of the owner: {seconds(twin, 'cluster.create')}")
+    twin.delete()
+
+
 def create_office() -> None:
     office.create(office_template("kubernetes"), "--master-count", "3", "--node-count", "1")
     office.change("nodegroup", "create", office.name, "batch", "--node-count", "1")
@@ -241,6 +250,7 @@ def expire_asleep() -> None:
 
 
 STEPS = [
+    time_creation,
     create_office,
     protected,
     relabel_in_place,
