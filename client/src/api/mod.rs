@@ -132,6 +132,12 @@ impl Api {
         self.block_on(self.fetch_async(request))
     }
 
+    /// Returns the ID of the login's project, if it has one.
+    pub(crate) fn own_project(&self) -> Result<Option<String>, Error> {
+        let caller: objects::Caller = self.fetch(&Request::get(&["caller"])?)?;
+        Ok(caller.project_id)
+    }
+
     /// [`Self::fetch`] for use within [`Self::block_on`].
     pub(crate) async fn fetch_async<T: DeserializeOwned>(&self, request: &Request) -> Result<T, Error> {
         decode(self.send_async(request).await?.body)

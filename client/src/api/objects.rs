@@ -296,6 +296,12 @@ pub(crate) struct Resync {
     pub(crate) differences: Option<Vec<String>>,
 }
 
+/// The user who is logged in.
+#[derive(Deserialize)]
+pub(crate) struct Caller {
+    pub(crate) project_id: Option<String>,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -259,6 +259,19 @@ impl Create {
     }
 }
 
+/// An administrator's list has the clusters of all projects, and a narrow one does not show whose they are.
+fn warn_of_other_projects(client: &Client, clusters: &[Document<objects::Cluster>]) {
+    let Some(first) = clusters.first().and_then(|cluster| cluster.project_id.as_ref()) else { return };
+    if clusters.iter().any(|cluster| cluster.project_id.as_ref() != Some(first)) {
+        note!("jeroboam: warning: these clusters belong to several projects; --wide shows them");
+    } else if client.api.own_project().is_ok_and(|own| own.is_some_and(|own| own != *first)) {
+        note!(
+            "jeroboam: warning: these clusters belong to another project, {}",
+            crate::api::printable(first)
+        );
+    }
+}
+
 fn list(client: &Client, name: Option<&str>, status: Option<&str>, width: &Width) -> Result<(), Error> {
     let read = |path: &str| {
         let request = Request::raw(Method::GET, path.to_owned()).query("name", name).query("status", status);
@@ -273,9 +286,8 @@ fn list(client: &Client, name: Option<&str>, status: Option<&str>, width: &Width
             details => details?,
         }
     };
-    let spans_projects = clusters.iter().any(|cluster| cluster.project_id != clusters[0].project_id);
-    if spans_projects && !width.is_wide() {
-        note!("jeroboam: warning: these clusters belong to several projects; --wide shows them");
+    if !width.is_wide() {
+        warn_of_other_projects(client, &clusters);
     }
     let rows = clusters.iter().map(|cluster| &cluster.json);
     let mut columns = COLUMNS.to_vec();

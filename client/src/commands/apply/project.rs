@@ -2,7 +2,6 @@
 //! projects.
 
 use http::Method;
-use serde::Deserialize;
 use serde_json::json;
 
 use crate::{
@@ -15,11 +14,6 @@ use crate::{
 };
 
 const DELETING: &str = "DELETE_IN_PROGRESS";
-
-#[derive(Deserialize)]
-struct Caller {
-    project_id: Option<String>,
-}
 
 pub(super) struct Project {
     pub(super) templates: Vec<Document<Template>>,
@@ -149,7 +143,7 @@ pub(super) fn named<'a, T: Live>(
 
 impl Project {
     pub(super) fn read(api: &Api) -> Result<Self, Error> {
-        let Caller { project_id } = api.fetch(&Request::get(&["caller"])?)?;
+        let project_id = api.own_project()?;
         if project_id.is_none() {
             return Err(Error::Usage("the login has no project; log in to one".to_owned()));
         }
