@@ -61,6 +61,13 @@ finalize_kubelet() {
 
 api_is_live() { kubectl --request-timeout 5s --server "https://$ADDRESS:$API_PORT" get --raw /livez; }
 
+# The data still has the Leases of the former masters, and this master would wait 15 s for them to expire. No other master runs on this data.
+# If a webhook refuses the deletion, that wait is all that it costs.
+release_former_leases() {
+    kubectl --request-timeout 3s --server "https://$ADDRESS:$API_PORT" -n kube-system delete lease kube-controller-manager kube-scheduler \
+        --ignore-not-found --wait=false || true
+}
+
 # Starts the control plane on the data in /var/lib/etcd.
 resume_control_plane() {
     # Starting an existing cluster empty would hide the loss.
@@ -70,6 +77,7 @@ resume_control_plane() {
     run_kubeadm init --config "$folder/init.yaml" --skip-phases \
         wait-control-plane,upload-config,upload-certs,mark-control-plane,bootstrap-token,kubelet-finalize,addon,show-join-command
     await 240 "the API server" api_is_live
+    release_former_leases
     await_control_plane
     # The owner may have to exempt the Node from webhooks
     # (drivers/openstack/src/kubernetes/admission.rs).
