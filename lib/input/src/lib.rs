@@ -2,7 +2,7 @@
 //!
 //! Editors and shells add byte order marks (BOMs), choose UTF-16 and change line endings. This crate undoes
 //! that, or says what it cannot undo. [`pem`] and [`yaml`] do the same for the two formats that several
-//! crates read. [`percent`] encodes such text for URLs.
+//! crates read. [`percent`] encodes such text for URLs, and [`placeholders`] fills in its variables.
 //!
 //! # Invariants
 //! * A file is read up to [`FILE_MAX`] bytes, and an error about it starts with its path.
@@ -16,6 +16,7 @@ mod duration;
 mod encoding;
 pub mod pem;
 pub mod percent;
+pub mod placeholders;
 pub mod yaml;
 
 use std::{fs::File, io::Read as _, path::Path};

@@ -22,16 +22,7 @@ pub(super) fn is_name(name: &str) -> bool {
 /// Replaces each `${NAME}` and `${NAME:-DEFAULT}`. `$${` stands for the text `${`.
 fn expand(text: &str, lookup: &impl Fn(&str) -> Option<String>) -> Result<String, String> {
     const FORM: &str = "has an invalid variable; write ${NAME} or ${NAME:-DEFAULT}, or $${ for the text ${";
-    let mut expanded = String::new();
-    let mut rest = text;
-    while let Some((before, after)) = rest.split_once("${") {
-        expanded.push_str(before);
-        if before.ends_with('$') {
-            expanded.push('{');
-            rest = after;
-            continue;
-        }
-        let (inside, after) = after.split_once('}').ok_or(FORM)?;
+    input::placeholders::expand(text, FORM, |inside| {
         let (name, default) = match inside.split_once(":-") {
             Some((name, default)) => (name, Some(default)),
             None => (inside, None),
@@ -41,11 +32,8 @@ fn expand(text: &str, lookup: &impl Fn(&str) -> Option<String>) -> Result<String
         }
         // An empty password is more likely an accident than a wish.
         let value = lookup(name).filter(|value| !value.is_empty()).or(default.map(str::to_owned));
-        let missing = || format!("needs the variable {name}, which is empty or not exported");
-        expanded.push_str(&value.ok_or_else(missing)?);
-        rest = after;
-    }
-    Ok(expanded + rest)
+        value.ok_or_else(|| format!("needs the variable {name}, which is empty or not exported"))
+    })
 }
 
 /// Returns the texts of a field that is one, or a mapping of them.

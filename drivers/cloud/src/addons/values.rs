@@ -61,26 +61,14 @@ fn expand_value(value: &Value, known: &BTreeMap<&str, &str>) -> Result<Value, St
     })
 }
 
-/// Makes one pass, so a replacement is never expanded again. `$${` stands for a literal `${`.
-fn expand_text(mut text: &str, known: &BTreeMap<&str, &str>) -> Result<String, String> {
-    let mut expanded = String::new();
-    while let Some((before, after)) = text.split_once("${") {
-        expanded.push_str(before);
-        if before.ends_with('$') {
-            expanded.push('{');
-            text = after;
-            continue;
-        }
-        let (name, rest) =
-            after.split_once('}').ok_or("a placeholder lacks its }; write $${ for a literal ${")?;
-        let Some(replacement) = known.get(name) else {
+fn expand_text(text: &str, known: &BTreeMap<&str, &str>) -> Result<String, String> {
+    input::placeholders::expand(text, "a placeholder lacks its }; write $${ for a literal ${", |name| {
+        let replacement = known.get(name).ok_or_else(|| {
             let names = Vec::from_iter(known.keys().copied()).join(", ");
-            return Err(format!("unknown placeholder ${{{name}}}; use one of {names}"));
-        };
-        expanded.push_str(replacement);
-        text = rest;
-    }
-    Ok(expanded + text)
+            format!("unknown placeholder ${{{name}}}; use one of {names}")
+        })?;
+        Ok((*replacement).to_owned())
+    })
 }
 
 /// Whether a text can be a chart's name, a version or an image tag.
