@@ -84,16 +84,12 @@ impl Logs {
         if self.follow {
             return client.api.block_on(follow(client, request)).map(drop);
         }
-        if !client.output.json {
-            match client.api.block_on(print(
-                client,
-                &request.clone().query("stream", Some(true)),
-                Sink::Output,
-            )) {
-                // An older or a busy member still returns the newest part.
-                Ok(None) => {}
-                printed => return printed.map(drop),
-            }
+        let stream = request.clone().query("stream", Some(true));
+        // An older or a busy member refuses the stream, and still returns the newest part.
+        if !client.output.json
+            && let Some(body) = client.api.block_on(open(client, &stream))?
+        {
+            return client.api.block_on(relay(client, &stream, body, Sink::Output)).map(drop);
         }
         client.print_field(&request, "output")
     }
@@ -132,7 +128,8 @@ pub(super) async fn follow_apart(client: &Client, request: Request) -> Result<En
         return follow(client, request).await;
     }
     let of = |output| request.clone().query("follow", Some(true)).query("output", Some(output));
-    let (of_output, of_errors) = (of("stdout"), of("stderr"));
+    let of_output = of("stdout");
+    let of_errors = of("stderr");
     let (Some(output), Some(errors)) = tokio::try_join!(open(client, &of_output), open(client, &of_errors))?
     else {
         note!("jeroboam: warning: the member cannot keep the two outputs apart");
@@ -163,12 +160,6 @@ async fn open(client: &Client, request: &Request) -> Result<Option<BodyStream>, 
         Err(Error::Refused(_)) => Ok(None),
         Err(error) => Err(error),
     }
-}
-
-/// Prints a stream to its end, unless the member refuses it.
-async fn print(client: &Client, request: &Request, sink: Sink) -> Result<Option<End>, Error> {
-    let Some(body) = open(client, request).await? else { return Ok(None) };
-    relay(client, request, body, sink).await.map(Some)
 }
 
 /// Prints the lines of `body`, and sends its request again whenever the stream breaks off.

@@ -54,7 +54,8 @@ pub(super) fn is_met(field: &Field, wanted: &Value, live: &Value) -> bool {
         _ if wanted.is_null() => live.is_null() || field.omitted == Omitted::Assigned,
         (Type::Object(fields), _) => !live.is_null() && is_same(fields, &wanted, &live),
         (Type::List(fields), _) => {
-            let (wanted, live) = (items(&wanted), items(&live));
+            let wanted = items(&wanted);
+            let live = items(&live);
             wanted.len() == live.len()
                 && wanted.iter().zip(live).all(|(wanted, live)| is_same(fields, wanted, live))
         }

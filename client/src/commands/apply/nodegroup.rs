@@ -156,7 +156,8 @@ impl Pass<'_> {
         live: &Document<NodeGroup>,
     ) -> Result<(), Error> {
         let Some(template) = cluster.template.as_ref().filter(|_| !live.is_default) else { return Ok(()) };
-        let (old, new) = (&live.json["image_id"], &template.json["image_id"]);
+        let old = &live.json["image_id"];
+        let new = &template.json["image_id"];
         let given = entry.value.get("image_id");
         if old == new || given.is_some_and(|image| !image.is_null()) {
             return Ok(());

@@ -236,7 +236,8 @@ fn a_log_of_100_mb_is_printed_to_its_last_line_with_flat_memory() {
             [peak_memory(logs.id()), peak_memory(member)]
         };
         // With 1,000 lines left, the client is still waiting for its reader.
-        let (early, late) = (memory_after(100), memory_after(LINES - 1100));
+        let early = memory_after(100);
+        let late = memory_after(LINES - 1100);
         assert!(
             late[0] - early[0] < MAX_GROWTH_KIB && late[1] - early[1] < MAX_GROWTH_KIB,
             "{early:?} {late:?}"

@@ -71,7 +71,8 @@ fn subjects(file: &Value) -> Vec<(String, String)> {
 fn restore_refused(errors: &str, new: &mut Value, old: &Value) {
     let before = new.clone();
     for (pointer, subject) in subjects(old) {
-        let (new, old) = (new.pointer_mut(&pointer).unwrap(), old.pointer(&pointer).unwrap());
+        let new = new.pointer_mut(&pointer).unwrap();
+        let old = old.pointer(&pointer).unwrap();
         let prefix = format!(" {subject}: ");
         for (_, cause) in errors.lines().filter_map(|line| line.split_once(&prefix)) {
             let is_changed = |field: &String| !LISTS.contains(&field.as_str()) && new[field] != old[field];
@@ -103,7 +104,8 @@ fn assert_named(edited: &Value, fresh: &Value, kept: &[String]) -> usize {
     let mut differences = 0;
     let mut unnamed = Vec::new();
     for (pointer, subject) in subjects(edited) {
-        let (edited, fresh) = (edited.pointer(&pointer).unwrap(), fresh.pointer(&pointer).unwrap());
+        let edited = edited.pointer(&pointer).unwrap();
+        let fresh = fresh.pointer(&pointer).unwrap();
         for field in keys(edited, fresh).iter().filter(|field| !LISTS.contains(&field.as_str())) {
             if edited[field] == fresh[field] {
                 continue;
