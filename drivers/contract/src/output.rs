@@ -38,8 +38,6 @@ pub async fn logs(fixture: &Fixture) -> CheckResult {
         timed.lines().count() == 2 && timed.lines().all(|line| line.starts_with("20")),
         "lines can be had with their times",
     )?;
-    let cut = text(fixture, &LogOptions { bytes_max: 3, ..all.clone() }).await?;
-    ensure(cut.contains("was cut") && cut.len() < 64, "logs beyond their bound are cut, with a note")?;
 
     let options = LogOptions { follow: true, ..all };
     let followed = succeeds("following logs", fixture.engine.logs(desired.id, &options).await)?;

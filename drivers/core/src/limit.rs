@@ -45,8 +45,6 @@ const TAIL: Duration = Duration::from_secs(15);
 
 /// The size in bytes at which exec output is truncated.
 pub const EXECUTE_BYTES: u64 = model::defaults::EXECUTE_BYTES;
-/// The default size in bytes at which logs are truncated.
-pub const LOG_BYTES: u64 = 16 * 1024 * 1024;
 /// The most containers of a cluster that one poll returns.
 pub const CONTAINERS: usize = 10_000;
 /// The most workloads of a cluster that one poll returns.

@@ -176,10 +176,8 @@ async fn docker_output_may_be_long_but_a_frame_or_an_event_may_not() {
     });
     let engine = engine("swarm", &server);
     let read = async |tail| {
-        let logs = engine
-            .logs(ID.into(), &LogOptions { tail: Some(tail), bytes_max: u64::MAX, ..LogOptions::default() })
-            .await
-            .unwrap();
+        let logs =
+            engine.logs(ID.into(), &LogOptions { tail: Some(tail), ..LogOptions::default() }).await.unwrap();
         logs.try_fold(0, |total, chunk| future::ok(total + chunk.len())).await
     };
     assert_eq!(read(1).await, Ok(16 << 20));

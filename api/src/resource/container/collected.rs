@@ -80,13 +80,21 @@ impl Collected {
     }
 
     pub(crate) fn logs(&self) -> super::classic::Output {
-        super::classic::Output { output: self.text(), truncated: self.tail().len() < self.received }
+        super::classic::Output { output: self.text(), truncated: self.is_truncated() }
+    }
+
+    pub(super) fn is_truncated(&self) -> bool {
+        self.tail().len() < self.received
+    }
+
+    pub(super) fn line_count(&self) -> usize {
+        self.tail().split_inclusive(|byte| *byte == b'\n').count()
     }
 
     /// Returns the result of a command, which says how the text differs from its output.
     pub(super) fn executed(&self, exit_code: Option<i64>) -> Executed {
         let tail = self.tail();
-        let truncated = tail.len() < self.received || self.received as u64 > EXECUTE_BYTES;
+        let truncated = self.is_truncated() || self.received as u64 > EXECUTE_BYTES;
         Executed {
             output: self.text(),
             exit_code,

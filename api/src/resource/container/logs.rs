@@ -6,6 +6,7 @@
 
 use model::{
     container::serving::MAX_REPLICAS,
+    id::ClusterId,
     peer::{LogsRequest, method},
 };
 use prost::Message as _;
@@ -13,6 +14,7 @@ use serde_json::json;
 
 use super::{
     classic::Output,
+    collected::Collected,
     fault, operations, owner,
     relay::{self, Relay},
 };
@@ -26,6 +28,8 @@ use crate::{
 };
 
 const RULE: &str = "container:logs";
+/// Few logs have shorter lines on average.
+const SHORT_LINE_BYTES: u32 = 32;
 const NANOSECONDS: u64 = 1_000_000_000;
 
 /// A position in a log. Timestamps may repeat, and those of standard output and standard error may be out of
@@ -80,6 +84,28 @@ fn parse_since(text: &str) -> Result<u32, Error> {
     })
 }
 
+/// Collects as much of the end of a log as a response holds, without reading a long log from its beginning.
+async fn collect_end(call: &Call<'_>, cluster: ClusterId, request: LogsRequest) -> Result<Collected, Error> {
+    let read = async |lines: u32| {
+        let tail = Some(request.tail.map_or(lines, |wanted| wanted.min(lines)));
+        let request = LogsRequest { tail, ..request.clone() }.encode_to_vec();
+        owner::collect(call, owner::stream(call, cluster, method::LOGS, &request).await?).await
+    };
+    // A line has at least one byte, so this many always fill the response.
+    let enough = u32::try_from(call.app.settings.max_output_bytes).unwrap_or(u32::MAX).saturating_add(1);
+    let usual = enough / SHORT_LINE_BYTES;
+    // An engine counts the lines of both outputs before it drops those of one.
+    let is_filtered = request.no_stdout || request.no_stderr;
+    if !is_filtered && request.tail.is_none_or(|wanted| wanted > usual) {
+        let collected = read(usual).await?;
+        // An engine also counts the parts of a long line, so only far fewer lines prove that the log was whole.
+        if collected.is_truncated() || collected.line_count() < usual as usize / 2 {
+            return Ok(collected);
+        }
+    }
+    read(enough).await
+}
+
 /// `GET /v1/containers/{container}/logs?tail=&follow=&stream=&output=&replica=&after=&since=&timestamps=`
 pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<Raw<EventStream>>>, Error> {
     call.allow_any(RULE)?;
@@ -117,8 +143,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
         no_stderr: only == Some("stdout"),
     };
     if !follow && !is_relayed {
-        let output = owner::stream(call, container.cluster, method::LOGS, &request.encode_to_vec()).await?;
-        let collected = owner::collect(call, output).await?;
+        let collected = collect_end(call, container.cluster, request).await?;
         return match &collected.ended {
             Some(ended) if ended.reason.is_some() => Err(fault::of_stream(ended)),
             _ => Reply::json(&collected.logs()).map(Either::Left),

@@ -72,7 +72,7 @@ fn bounded(
     let output = StreamLimit::default().per_frame(output).boxed();
     let idle_timeout = (!options.follow).then_some(limit::SILENCE);
     BoundedOutput {
-        remaining: options.bytes_max,
+        remaining: u64::MAX,
         drain: 0,
         idle_timeout,
         deadline: None,

@@ -78,7 +78,7 @@ pub(crate) async fn logs(
     let inner = client.stream(Sharing::Exclusive, &path).await?;
     let idle_timeout = (!options.follow).then_some(limit::SILENCE);
     Ok(BoundedOutput {
-        remaining: options.bytes_max,
+        remaining: u64::MAX,
         drain: 0,
         idle_timeout,
         deadline: None,
