@@ -39,6 +39,9 @@ pub trait Control: Debug + Send + Sync {
     /// Returns the conditions of all members, the most urgent first. It does not wait.
     fn conditions(&self) -> Vec<Condition>;
 
+    /// Returns the age in seconds of the newest scheduled backup of a member that responds. It does not wait.
+    fn newest_backup_s(&self) -> Option<u64>;
+
     /// Starts a backup, and returns its bytes.
     ///
     /// # Errors

@@ -89,8 +89,19 @@ const RCS: &[&str] =
 /// Selects the bay of a single workload.
 const BAY: &[&str] = &["bay_ident"];
 const NODES: &[&str] = &["limit", "marker", "position", "sort_dir", "sort_key", "node_uuid"];
-const CLUSTERS: &[&str] =
-    &["limit", "marker", "position", "name", "problem", "sort_dir", "sort_key", "status"];
+const CLUSTERS: &[&str] = &[
+    "limit",
+    "marker",
+    "position",
+    "name",
+    "problem",
+    "sort_dir",
+    "sort_key",
+    "status",
+    "finding",
+    "coe_version",
+    "upgradable",
+];
 const BULK_DELETE: &[&str] = &["cluster_template_id", "limit", "name", "status"];
 const EVENTS: &[&str] = &["after", "limit", "since", "type", "until"];
 const QUOTAS: &[&str] = &["all_tenants", "limit", "marker", "position", "sort_dir", "sort_key"];
@@ -288,7 +299,10 @@ static INTERNAL_ROUTES: &[Route] = &[
     line!(Get "/console/session", NONE, Json, console::session::show),
     line!(Get "/console/labels", NONE, Json, console::labels::list),
     line!(Get "/console/choices/{kind}", NONE, Json, console::choices::list),
+    line!(Get "/console/fleet", NONE, Json, console::fleet::show),
+    line!(Get "/console/clusters", &["ids"], Json, console::outlines::list),
     line!(Get "/console/clusters/{cluster}", NONE, Json, console::features::show),
+    line!(Get "/console/clusters/{cluster}/inspection", NONE, Json, console::inspection::show),
 ];
 
 /// The routes, indexed by their first path segment after `/v1`.

@@ -92,6 +92,7 @@ impl CallHandler for PeerService {
             method::DEPENDENTS => {
                 self.dependents(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode)
             }
+            method::INSPECT => self.inspect(decode::<ObserveClusterRequest>(body)?.cluster).await,
             method::SURVEY => self.survey(decode::<ObserveClusterRequest>(body)?.cluster).await.map(encode),
             method::RENEW_ADDRESS => self
                 .renew_address(decode::<ObserveClusterRequest>(body)?.cluster)
@@ -256,7 +257,8 @@ impl PeerService {
         let seen =
             timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(failed)?;
         let Some(seen) = seen else { return Ok(ObserveContainerResponse::default()) };
-        let seen = seen.expecting(record.spec.replica_count());
+        let count = record.spec.replica_count();
+        let seen = seen.expecting(count).with_last_crash(record.status_reason.as_deref(), count);
         let status = ObserveContainerResponse {
             exists: true,
             status: seen.status.into(),
@@ -314,6 +316,21 @@ impl PeerService {
         drop(view);
         let list = async { self.shared.registry.provisioner(&desired)?.dependents(&desired).await };
         self.shared.caller(id, worker.epoch, "show").makes(list).await.map_err(|error| to_refusal(&error))
+    }
+
+    /// Returns an encoded [`model::peer::inspection::Inspection`].
+    async fn inspect(&self, id: ClusterId) -> Result<Bytes, Refused> {
+        let (engine, worker) = self.connect(id).await?;
+        let caller = self.shared.caller(id, worker.epoch, "show");
+        // Another attempt would only get the same result, because it is shared for some seconds.
+        let (inspection, has_changed) =
+            caller.makes(worker.inspector.inspect(&*engine)).await.map_err(permanent)?;
+        if has_changed {
+            worker.request_poll();
+        }
+        let inspection =
+            inspection.ok_or_else(|| Refused::new("the cluster has no Kubernetes API of its own"))?;
+        Ok(inspection.encode_to_vec().into())
     }
 
     async fn survey(&self, id: ClusterId) -> Result<model::cluster::resync::Findings, Refused> {
@@ -415,8 +432,6 @@ impl PeerService {
             tail: request.tail,
             since: request.since,
             replica: request.replica,
-            // The output is not buffered here. A reader that collects it keeps its end, and has a time limit.
-            bytes_max: u64::MAX,
         };
         let caller = self.shared.caller(container.cluster, worker.epoch, "logs");
         let logs = caller.makes(engine.logs(container.id, &options)).await.map(outputs);
@@ -455,7 +470,8 @@ impl PeerService {
         let (cluster, name) = self.pod(request.workload).await?;
         let (engine, worker) = self.connect(cluster).await?;
         let caller = self.shared.caller(cluster, worker.epoch, "logs");
-        let options = LogOptions { bytes_max: u64::MAX, ..LogOptions::default() };
+        // The kubelet serves only the newest file of a log, which it rotates by size.
+        let options = LogOptions::default();
         let logs = caller.makes(engine.pod_logs(&name, request.container.as_deref(), &options)).await;
         chunks(logs.map(outputs))
     }

@@ -25,6 +25,8 @@ pub struct Settings {
     /// Shortest and longest interval between polls of a cluster, plus up to 20 % jitter. See
     /// `reconcile::poll_schedule`.
     pub looks: (Duration, Duration),
+    /// Interval of the check for failing workloads. See `cluster::inspector`.
+    pub workload_interval: Duration,
     /// The most engines whose events this member watches. Clusters on further ones are only polled.
     pub watches: usize,
     /// Time without a polling owner after which a cluster's health becomes unknown.
@@ -70,6 +72,7 @@ impl Default for Settings {
             tail: limit::effect(Kind::ContainerStart).saturating_sub(limit::call(Kind::ContainerStart)),
             resync: Duration::from_secs(30),
             looks: (Duration::from_secs(10), Duration::from_secs(60)),
+            workload_interval: Duration::from_secs(300),
             watches: 8192,
             unseen: Duration::from_secs(60),
             concurrency: 8,

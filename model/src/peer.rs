@@ -14,6 +14,7 @@ use crate::{
     ownership::Reason,
 };
 
+pub mod inspection;
 pub mod join;
 pub mod plan;
 pub mod session;
@@ -47,6 +48,8 @@ pub mod method {
     pub const RENEW_ADDRESS: &str = "cluster.renew_address";
     /// [`super::ObserveClusterRequest`] → [`super::Dependents`].
     pub const DEPENDENTS: &str = "cluster.dependents";
+    /// [`super::ObserveClusterRequest`] → [`super::inspection::Inspection`].
+    pub const INSPECT: &str = "cluster.inspect";
     /// [`super::join::JoinRequest`] → [`super::join::JoinResponse`].
     pub const JOIN: &str = "cluster.join";
     /// [`super::TunnelRequest`] → stream of a master's bytes; to any member, which refuses unless it holds a

@@ -55,6 +55,36 @@ def create_office() -> None:
     lived_in.assert_works(office)
 
 
+def failing_workloads() -> None:
+    """The owner finds what kubectl has broken, and nothing else, and sums up the requests as Kubernetes does."""
+    root = demo.api.session.get_endpoint(service_type="container-infra", interface="public").removesuffix("/v1")
+
+    def inspection() -> Json:
+        return dict(demo.api.session.get(f"{root}/console/clusters/{office.name}/inspection").json())
+
+    def failing() -> set[tuple[str, str]]:
+        return {(workload["kind"], workload["name"]) for workload in inspection()["failing"]}
+
+    def findings() -> set[str]:
+        return {finding["code"] for finding in office.show().get("findings", [])}
+
+    assert failing() == set()
+    crashing, once = pod("crashing", None, "exit 3")["spec"], pod("once", None, "exit 1")["spec"] | {"restartPolicy": "Never"}
+    office.apply(
+        lived_in.deployment("crashing", **crashing),
+        lived_in.manifest("batch/v1", "Job", "once", spec={"backoffLimit": 0, "template": {"spec": once}}),
+    )
+    eventually("both failures", lambda: failing() == {("Deployment", "crashing"), ("Job", "once")})
+    eventually("the finding", lambda: "workloads-failing" in findings())
+    assert office.show()["health_status"] == "HEALTHY"
+    office.kubectl("delete", "deployment/crashing", "job/once")
+    eventually("the finding to end", lambda: not failing() and "workloads-failing" not in findings())
+    for node in inspection()["nodes"]:
+        allocated = office.kubectl("describe", "node", node["name"]).partition("Allocated resources:")[2].split()
+        cpu = allocated[allocated.index("cpu") + 1]
+        assert node["requested"]["millicores"] == (int(cpu[:-1]) if cpu.endswith("m") else 1000 * int(cpu)), (node, cpu)
+
+
 def protected() -> None:
     """No client deletes the cluster. A file that lacks it does not either."""
     before, uuid = nodes(office), office.show()["uuid"]
@@ -252,6 +282,7 @@ def expire_asleep() -> None:
 STEPS = [
     time_creation,
     create_office,
+    failing_workloads,
     protected,
     relabel_in_place,
     upgrade_at_full_quota,

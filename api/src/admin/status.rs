@@ -42,6 +42,8 @@ pub(crate) struct StatusResponse {
     alarms: Vec<String>,
     /// The conditions of all members that respond, the most urgent first.
     conditions: Vec<Condition>,
+    /// The age of the newest scheduled backup of a member that responds; null if there is none.
+    newest_backup_s: Option<u64>,
     version: &'static str,
     cluster_version: u32,
     uptime_s: u64,
@@ -81,6 +83,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<StatusResponse>, Error
         unready: status.unready.map(|reason| reason.as_str()),
         alarms: status.alarms(),
         conditions: call.app.settings.control.iter().flat_map(|control| control.conditions()).collect(),
+        newest_backup_s: call.app.settings.control.as_ref().and_then(|control| control.newest_backup_s()),
         version: env!("CARGO_PKG_VERSION"),
         cluster_version: model::meta::cluster_version(&*reading.view)?,
         uptime_s: call.app.started.elapsed().as_secs(),

@@ -34,7 +34,7 @@ pub(super) const LINES: &[Line] = &[
     plain("DELETE /v1/clustertemplates/{template}", "Deletes a template that no cluster uses."),
     plain(
         "GET /v1/clusters",
-        "Lists clusters, optionally by name (ci-*), status (*_FAILED) and problem (true).",
+        "Lists clusters, optionally by name (ci-*), status (*_FAILED), problem, finding, coe_version and upgradable.",
     ),
     fields("POST /v1/clusters", cluster::declare_fields, "Creates a cluster."),
     plain(

@@ -131,7 +131,8 @@ fn query(name: &str) -> Value {
     match name {
         "limit" => json!({ "type": "integer", "minimum": 1 }),
         "sort_dir" => json!({ "enum": ["asc", "desc"] }),
-        "force" | "rollback" | "all_tenants" | "stuck" | "follow" | "problem" | "timestamps" => {
+        "force" | "rollback" | "all_tenants" | "stuck" | "follow" | "problem" | "timestamps"
+        | "upgradable" => {
             json!({ "type": "boolean" })
         }
         "since" | "until" => json!({ "type": "string", "format": "date-time" }),

@@ -146,6 +146,10 @@ impl api::Control for Echo {
         ]))
     }
 
+    fn newest_backup_s(&self) -> Option<u64> {
+        None
+    }
+
     fn conditions(&self) -> Vec<api::Condition> {
         vec![api::Condition {
             severity: api::Severity::Warning,

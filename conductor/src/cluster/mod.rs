@@ -17,4 +17,7 @@ pub(crate) mod obstacles;
 pub(crate) mod care;
 pub(crate) mod deposit;
 
+/// Inspects what runs in a cluster.
+pub(crate) mod inspector;
 pub(crate) mod trust;
+mod versions;

@@ -7,7 +7,10 @@ use drivers_core::{
     provision::Condition,
 };
 use model::{
-    cluster::{Cluster, Health, Observed, finding::is_well},
+    cluster::{
+        Cluster, Health, Observed,
+        finding::{Code, is_well},
+    },
     command::Observation,
     driver::Setting,
     id::{ClusterId, NodeId, OperationId},
@@ -210,7 +213,7 @@ pub(crate) fn merge_readiness(kept: Vec<ObservedNode>, engine: &ObservedEngine) 
     kept.into_iter().map(|node| ObservedNode { ready: node.ready && known(&node), ..node }).collect()
 }
 
-fn same(one: &ObservedNode, other: &ObservedNode) -> bool {
+pub(super) fn same(one: &ObservedNode, other: &ObservedNode) -> bool {
     one.name == other.name || (one.address.is_some() && one.address == other.address)
 }
 
@@ -241,6 +244,9 @@ pub(crate) fn to_records(
             let machines = merge_readiness(kept, &seen);
             drop_deleted_nodes(&mut seen, &machines);
             add_readiness(&mut seen, &machines);
+            if let Some(text) = super::versions::finding(&seen, &machines) {
+                seen.health_reason.insert(Code::GroupBehind.part().to_owned(), text);
+            }
             machines
         }
         None => seen.nodes,
@@ -275,7 +281,7 @@ fn drop_deleted_nodes(seen: &mut ObservedEngine, machines: &[ObservedNode]) {
     seen.health_reason.retain(|part, _| !gone.contains(part));
     let healthy = |(part, word): (&String, &String)| {
         let expected = if part == "api" || part.starts_with("addon.") { "ok" } else { "True" };
-        word == expected
+        word == expected || part.starts_with("warning.")
     };
     if seen.health.is_some() && seen.health_reason.iter().all(healthy) {
         seen.health = Some(Health::Healthy);

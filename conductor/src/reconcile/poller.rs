@@ -6,7 +6,7 @@
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use model::{
-    cluster::{Cluster, Status, adoption::Stage},
+    cluster::{Cluster, Status, adoption::Stage, finding::Code},
     id::{ClusterId, OperationId},
     operation::{Kind, Operation, Subject},
     ownership::{self, Reason},
@@ -15,6 +15,7 @@ use raft::Reading;
 use tokio::time::Instant;
 
 use crate::{
+    cluster::inspector::Verdict,
     error::TaskError,
     reconcile::{
         baseline::Baseline,
@@ -185,6 +186,7 @@ impl Poller {
         if is_idle && has_new_revision {
             poll::refresh(&self.shared, cluster_view, &mut seen).await;
         }
+        Box::pin(self.add_workload_finding(&cluster_view.cluster, &mut seen)).await;
         self.compare(cluster_view, &seen, baseline, busy, healer).await?;
         if busy.is_none()
             && is_idle
@@ -203,6 +205,27 @@ impl Poller {
                 .await?;
         }
         Ok(true)
+    }
+
+    /// Adds the verdict on the cluster's workloads to a poll that has reached the engine.
+    async fn add_workload_finding(&self, cluster: &Cluster, seen: &mut poll::PollResult) {
+        let Ok(status) = &mut seen.engine else { return };
+        // An operation moves pods itself.
+        let engine = seen.connection.as_deref().filter(|_| cluster.operation.is_none());
+        let interval = self.shared.settings.workload_interval;
+        // Between half an interval and a whole one. The last byte of an ID is random.
+        let [.., share] = *cluster.id.uuid().as_bytes();
+        let first_delay = interval / 2 + interval / 512 * u32::from(share);
+        let caller = self.shared.caller(self.cluster, self.handle.epoch, "look");
+        let part = Code::WorkloadsFailing.part();
+        let text = match caller.makes(self.handle.inspector.verdict(engine, interval, first_delay)).await {
+            Verdict::Pending => {
+                cluster.observed.as_ref().and_then(|before| before.health_reason.get(part).cloned())
+            }
+            Verdict::Well => None,
+            Verdict::Finding(text) => Some(text),
+        };
+        status.health_reason.extend(text.map(|text| (part.to_owned(), text)));
     }
 
     /// Compares a poll with the records, or with the last poll that agreed with them.

@@ -20,6 +20,8 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+use crate::cluster::inspector::Inspector;
+
 /// Output chunks buffered for a caller.
 pub(crate) const OUTPUT_QUEUE: usize = 16;
 
@@ -56,6 +58,7 @@ pub(crate) struct WorkerHandle {
     pub(crate) park: CancellationToken,
     /// Ownership is lost: drop everything.
     pub(crate) lost: CancellationToken,
+    pub(crate) inspector: Inspector,
     poll_requested: AtomicBool,
     /// The engine reported an event since the last poll began.
     hinted: AtomicBool,
@@ -74,6 +77,7 @@ impl WorkerHandle {
             wake: Notify::new(),
             park: CancellationToken::new(),
             lost: CancellationToken::new(),
+            inspector: Inspector::new(),
             poll_requested: AtomicBool::new(false),
             hinted: AtomicBool::new(false),
             acting: Mutex::default(),

@@ -70,7 +70,7 @@ use async_trait::async_trait;
 use futures::{future::BoxFuture, stream::BoxStream};
 use model::{
     id::{ClusterId, ContainerId, WorkloadId},
-    peer::session::SessionOpen,
+    peer::{inspection::Inspection, session::SessionOpen},
 };
 
 pub use bytes::Bytes;
@@ -78,10 +78,11 @@ pub use nodes::{Cordon, Drain, EngineNode, JoinToken, NodeDrain, NodeReport};
 pub use rollout::{Converging, Rollout, SETTLE};
 pub use session::{Session, SessionInput, SessionOutput};
 
+#[cfg(doc)]
+use crate::limit;
 use crate::{
     desired::{DesiredCluster, DesiredContainer},
     error::Error,
-    limit,
     mark::Mark,
     observed::{ObservedContainer, ObservedEngine, Provisioned},
     provision::Progress,
@@ -142,6 +143,12 @@ pub trait Engine: Send + Sync {
     /// first comes at once if a node is not ready. Returns `None` unless that costs much less than a poll.
     /// Timeout: [`limit::LOOK`].
     async fn watch_nodes(&self) -> Result<Option<BoxStream<'static, Result<Hint, Error>>>, Error> {
+        Ok(None)
+    }
+
+    /// Reads all that runs in the cluster, which costs far more than a poll. Returns `None` if only Jeroboam
+    /// creates things there. Timeout: [`limit::LOOK`].
+    async fn inspect(&self) -> Result<Option<Inspection>, Error> {
         Ok(None)
     }
 
@@ -252,8 +259,8 @@ pub trait Engine: Send + Sync {
         unsupported("remove")
     }
 
-    /// Streams stdout and stderr, interleaved and without the engine's framing. Output beyond
-    /// [`LogOptions::bytes_max`] is truncated, with a notice. Timeout for opening: [`limit::OPEN`].
+    /// Streams stdout and stderr, interleaved and without the engine's framing. It is not buffered, so its
+    /// reader sets the limits. Timeout for opening: [`limit::OPEN`].
     async fn logs(
         &self,
         _id: ContainerId,
@@ -357,8 +364,6 @@ pub struct LogOptions {
     pub tail: Option<u32>,
     /// The earliest time of a line, in Unix seconds.
     pub since: Option<u32>,
-    /// The size in bytes at which the output is truncated.
-    pub bytes_max: u64,
     /// The replica of a container, from 0.
     pub replica: u32,
 }
@@ -372,7 +377,6 @@ impl Default for LogOptions {
             follow: false,
             tail: None,
             since: None,
-            bytes_max: limit::LOG_BYTES,
             replica: 0,
         }
     }

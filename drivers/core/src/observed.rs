@@ -3,10 +3,17 @@
 use std::collections::BTreeMap;
 
 use model::{
-    cluster::Health,
+    cluster::{Health, skew::KubeVersion},
     container::{ContainerStatus, Serving, serving::ContainerHealth},
     id::{ClusterId, ContainerId, OperationId},
 };
+
+/// The exit status after SIGKILL.
+pub const KILLED: i64 = 128 + 9;
+/// The reason of a container that is about to be restarted, before its exit status.
+pub const RESTARTING: &str = "restarting after exit status";
+/// The reason of a container that has exceeded its memory limit.
+pub const OUT_OF_MEMORY: &str = "killed: out of memory";
 
 /// A cluster as its provisioner observes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -109,6 +116,8 @@ pub struct ObservedNode {
     pub processors: u32,
     /// Memory in bytes.
     pub memory_bytes: u64,
+    /// Its kubelet's version, if it is a node of Kubernetes.
+    pub kube_version: Option<KubeVersion>,
 }
 
 /// One of our containers, as the engine reports it.
@@ -150,6 +159,24 @@ impl ObservedContainer {
     /// Returns whether fewer than `count` replicas exist.
     pub fn lacks(&self, count: u32) -> bool {
         self.replicas.is_some_and(|existing| existing < count)
+    }
+
+    /// Keeps the cause of a crash loop from the `earlier` reason. While the process runs between two crashes,
+    /// the engine reports only the number of restarts.
+    #[must_use]
+    pub fn with_last_crash(mut self, earlier: Option<&str>, count: u32) -> Self {
+        let lacks_cause =
+            |reason: &&mut String| reason.ends_with(" restart") || reason.ends_with(" restarts");
+        let is_looping = self.serving.as_ref().is_some_and(|serving| serving.running < count);
+        let crash = earlier.and_then(|reason| reason.rsplit("; ").next());
+        let crash = crash.filter(|cause| cause.starts_with(RESTARTING) || *cause == OUT_OF_MEMORY);
+        if let Some(reason) = self.reason.as_mut().filter(lacks_cause)
+            && let Some(crash) = crash
+            && is_looping
+        {
+            *reason = format!("{reason}; {crash}");
+        }
+        self
     }
 
     /// Counts the missing ones of `count` replicas as failed.

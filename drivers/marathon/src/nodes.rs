@@ -132,6 +132,7 @@ fn node(agent: Agent, agents: Agents) -> ObservedNode {
         ready: agent.active,
         processors: u32::try_from(whole(agent.resources.cpus)).unwrap_or(u32::MAX),
         memory_bytes: whole(agent.resources.mem).saturating_mul(1 << 20),
+        kube_version: None,
     }
 }
 

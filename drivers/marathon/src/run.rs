@@ -32,8 +32,6 @@ const UNKNOWN_OUTCOME: &str = "the process has ended, but its exit status is not
 
 /// The exit codes with which `docker run` reports that it could not start the program.
 const NOT_STARTED: std::ops::RangeInclusive<i64> = 125..=127;
-/// The exit code after SIGKILL. Mesos does not tell whether the kernel has sent it.
-const KILLED: i64 = 137;
 
 /// The state of a container's process.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,7 +155,8 @@ pub(super) fn container(app: &App) -> Option<ObservedContainer> {
     let (status, reason) = match run {
         Run::Stopped => (ContainerStatus::Stopped, None),
         Run::Running => (ContainerStatus::Running, None),
-        Run::Exited(reason) if exit_code == Some(KILLED) => {
+        // Mesos does not tell whether the kernel has sent the signal.
+        Run::Exited(reason) if exit_code == Some(drivers_core::observed::KILLED) => {
             let hint = format!("it was killed, perhaps for exceeding its memory limit of {} MiB", app.mem);
             (ContainerStatus::Stopped, Some(format!("{reason}: {hint}")))
         }

@@ -119,6 +119,9 @@ codes! {
     MasterUnlabelled = "master-unlabelled" in "warning.masters", InText("add the label");
     MastersCrowded = "masters-crowded" in "warning.placement", InText("replace all but one");
     VersionUnsupported = "version-unsupported" in "warning.version", InText("upgrade the cluster");
+    GroupBehind = "group-behind" in "warning.groups", Fixed("upgrade each such group to the cluster's template");
+    WorkloadsFailing = "workloads-failing" in "warning.workloads", Fixed("look at their pods' events and logs");
+    WorkloadsUnchecked = "workloads-unchecked" in "warning.workloads", Fixed("check them with kubectl");
     PoliciesUnenforced = "policies-unenforced" in "warning.network_policies", InText("create a new cluster");
     Ipv6SubnetDeleted = "ipv6-subnet-deleted" in "warning.ipv6", Fixed("create the subnet again");
     Hibernated = "hibernated" in "warning.hibernation", Fixed("to use it, run `jeroboam cluster wake`");
@@ -205,6 +208,15 @@ impl Finding {
 /// Returns whether this is the text of a part that works.
 pub fn is_well(text: &str) -> bool {
     matches!(text, "ok" | "True")
+}
+
+/// Returns whether a cluster's `health_status_reason` has this finding.
+pub fn has(health: &BTreeMap<String, String>, code: Code) -> bool {
+    if code.part().contains('*') {
+        return all(health).iter().any(|finding| finding.code == code);
+    }
+    let text = health.get(code.part()).filter(|text| !is_well(text));
+    text.is_some_and(|text| Code::of_entry(code.part(), text).0 == code)
 }
 
 /// Reads the findings in a cluster's `health_status_reason`, causes first.

@@ -10,7 +10,7 @@ pub const KUBE_TAG: &str = "kube_tag";
 const THREE_BEHIND_SINCE: u16 = 25;
 
 /// A release of Kubernetes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KubeVersion {
     major: u16,
     minor: u16,

@@ -362,6 +362,7 @@ fn conductor_settings(config: &Config) -> conductor::Settings {
         looks: config.conductor.poll_interval,
         watches: config.conductor.watches,
         unseen: config.conductor.health_timeout,
+        workload_interval: config.conductor.workload_interval,
         auto_finalize: config.cluster.auto_finalize,
         events: Some((config.events.keep, config.events.backlog)),
         stop: config.stop.conductor,

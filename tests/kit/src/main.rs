@@ -12,7 +12,7 @@ use testkit::{
     backend::{
         Backend, Journal, Masters, Script, Tls,
         cloud::{Cloud, Fault, PASSWORD, Service},
-        kubernetes::FakeKubernetes,
+        kubernetes::{FakeKubernetes, path_of},
     },
     group::{Builder, Member},
     process::Program,
@@ -21,6 +21,9 @@ use tokio::{
     io::{AsyncBufReadExt, BufReader, stdin},
     signal::unix::{SignalKind, signal},
 };
+
+/// The interval at which the stacks' APIs follow their stacks.
+const MASTERS_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -44,6 +47,10 @@ enum Request {
     /// `"boot-stacks"` reduces the cloud to Heat, for members that use a real cloud otherwise. Until SIGTERM,
     /// each action takes two seconds, and each Kubernetes stack has an API.
     BootStacks,
+    /// `"serve-stacks"` gives each Kubernetes stack an API from now on, while this process waits for a request.
+    ServeStacks,
+    /// `{"put": {"api": URL, "objects": [{"kind": …}]}}` stores objects in the API of a stack.
+    Put { api: String, objects: Vec<Value> },
     /// `{"group": {"binary": …, "directory": …, "members": [{}, {}, {}]}}` describes the members; [`Builder`]
     /// has all fields.
     Group(Builder),
@@ -64,6 +71,7 @@ enum Request {
 struct Kit {
     backend: Option<Backend>,
     kubernetes: Option<FakeKubernetes>,
+    masters: Option<Masters>,
     group: Option<Group>,
 }
 
@@ -78,6 +86,13 @@ impl Kit {
 
     fn group(&mut self) -> Result<&mut Group, Error> {
         self.group.as_mut().ok_or_else(|| Error::Setup("no group is described".to_owned()))
+    }
+
+    fn update_masters(&mut self) -> Result<(), Error> {
+        match (&self.backend, &mut self.masters) {
+            (Some(backend), Some(masters)) => backend.cloud(|cloud| masters.reconcile(cloud)),
+            _ => Ok(()),
+        }
     }
 
     async fn serve(&mut self, line: &str) -> Result<Value, Error> {
@@ -123,6 +138,16 @@ impl Kit {
             }
             Request::KubernetesTls(tls) => self.kubernetes()?.listener.set_tls(&tls)?,
             Request::BootStacks => boot_stacks(self.backend()?).await?,
+            Request::ServeStacks => self.masters = Some(Masters::default()),
+            Request::Put { api, objects } => {
+                let api = self.masters.as_ref().and_then(|masters| masters.api(&api));
+                let api = api.ok_or_else(|| Error::Setup("no stack has this API".to_owned()))?;
+                for object in objects {
+                    let path =
+                        path_of(&object).ok_or_else(|| Error::Setup(format!("no path for {object}")))?;
+                    api.with(|kubernetes| kubernetes.set(&path, object));
+                }
+            }
             Request::Group(builder) => self.group = Some(builder.build().await?),
             request @ (Request::Start | Request::StartDetached) => {
                 let group = self.group()?;
@@ -163,7 +188,7 @@ async fn boot_stacks(backend: &Backend) -> Result<(), Error> {
     let mut masters = Masters::default();
     loop {
         backend.cloud(|cloud| masters.reconcile(cloud))?;
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        tokio::time::sleep(MASTERS_INTERVAL).await;
     }
 }
 
@@ -172,13 +197,17 @@ async fn serve() -> std::io::Result<()> {
     let mut kit = Kit::default();
     let mut lines = BufReader::new(stdin()).lines();
     let requests = async {
-        while let Some(line) = lines.next_line().await? {
+        loop {
+            let Ok(line) = tokio::time::timeout(MASTERS_INTERVAL, lines.next_line()).await else {
+                kit.update_masters().map_err(std::io::Error::other)?;
+                continue;
+            };
+            let Some(line) = line? else { return Ok(()) };
             println!(
                 "{}",
                 kit.serve(&line).await.unwrap_or_else(|error| json!({"error": error.to_string()}))
             );
         }
-        Ok(())
     };
     tokio::select! {
         result = requests => result,

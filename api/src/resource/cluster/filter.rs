@@ -1,10 +1,17 @@
-//! The `name`, `status` and `problem` filters of cluster lists. Not part of Magnum's API.
+//! The filters of cluster lists. Not part of Magnum's API.
 //!
 //! No index covers them, so a filtered page may read every visible cluster once, as an unindexed sort order
 //! does.
 
-use model::cluster::{Cluster, Health, Status};
+use model::{
+    View,
+    cluster::{
+        Cluster, Health, Status,
+        finding::{self, Code},
+    },
+};
 
+use super::successors::Successors;
 use crate::{error::Error, rest::call::Call};
 
 /// Whether `name` equals `pattern`. A trailing `*` matches any suffix.
@@ -18,16 +25,26 @@ pub(super) struct ListFilter<'a> {
     name: Option<&'a str>,
     statuses: Option<Vec<Status>>,
     problem: Option<bool>,
+    finding: Option<Code>,
+    version: Option<&'a str>,
+    /// The wanted answer, and the catalog that gives it.
+    upgradable: Option<(bool, Successors)>,
 }
 
 impl<'a> ListFilter<'a> {
-    /// Reads the filters from the query. Fails with 400 for a status that no cluster can have.
-    pub(super) fn of(call: &'a Call<'_>) -> Result<Self, Error> {
+    /// Reads the filters from the query. Fails with 400 for a status or a finding that no cluster can have.
+    pub(super) fn of(call: &'a Call<'_>, view: &dyn View) -> Result<Self, Error> {
         let given = |name| call.query.get(name).filter(|text| !text.is_empty());
         Ok(Self {
             name: given("name"),
             statuses: given("status").map(statuses).transpose()?,
             problem: call.query.flag("problem")?,
+            finding: given("finding").map(code).transpose()?,
+            version: given("coe_version"),
+            upgradable: match call.query.flag("upgradable")? {
+                Some(wanted) => Some((wanted, Successors::read(view)?)),
+                None => None,
+            },
         })
     }
 
@@ -35,12 +52,33 @@ impl<'a> ListFilter<'a> {
         self.name.is_none_or(|pattern| name_matches(pattern, &cluster.wanted.name))
             && self.statuses.as_ref().is_none_or(|statuses| statuses.contains(&cluster.status()))
             && self.problem.is_none_or(|wanted| has_problem(cluster) == wanted)
+            && self.finding.is_none_or(|code| has_finding(cluster, code))
+            && self
+                .version
+                .is_none_or(|pattern| version(cluster).is_some_and(|own| name_matches(pattern, own)))
+            && self.upgradable.as_ref().is_none_or(|(wanted, all)| all.of(cluster).is_some() == *wanted)
     }
+}
+
+pub(crate) fn has_finding(cluster: &Cluster, code: Code) -> bool {
+    cluster.observed.as_ref().is_some_and(|observed| finding::has(&observed.health_reason, code))
+}
+
+/// Returns the version that the cluster's engine has last reported.
+pub(crate) fn version(cluster: &Cluster) -> Option<&str> {
+    cluster.observed.as_ref()?.coe_version.as_deref()
+}
+
+fn code(word: &str) -> Result<Code, Error> {
+    let found = Code::ALL.iter().find(|code| code.word() == word);
+    found
+        .copied()
+        .ok_or_else(|| Error::invalid("finding must be the code of a finding, such as group-behind"))
 }
 
 /// Whether the cluster needs its user's attention. The console's `clusterProblem` words the cause of each
 /// case.
-fn has_problem(cluster: &Cluster) -> bool {
+pub(crate) fn has_problem(cluster: &Cluster) -> bool {
     let is_unwell = cluster.observed.as_ref().is_some_and(|observed| match observed.health() {
         Health::Healthy => false,
         Health::Unhealthy => true,

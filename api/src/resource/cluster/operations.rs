@@ -84,9 +84,9 @@ pub(super) async fn list(
     let admin_rule = if detail { "cluster:detail_all_projects" } else { "cluster:get_all_all_projects" };
     let scope = call.allow_scoped(rule, admin_rule)?;
     let mut pager = Pager::of::<Cluster>(call)?;
-    let filter = ListFilter::of(call)?;
     let reading = call.read().await?;
     let view = &*reading.view;
+    let filter = ListFilter::of(call, view)?;
     let marker = match pager.marker {
         Some(uuid) => Some(require_one(query::find(view, Ident::Id(uuid), scope)?, NOUN, &uuid.to_string())?),
         None => None,

@@ -36,7 +36,7 @@ pub(super) fn idle_cluster(
     Ok(cluster)
 }
 
-pub(super) fn owner(view: &dyn View, cluster: &Cluster) -> Result<MemberId, Error> {
+pub(crate) fn owner(view: &dyn View, cluster: &Cluster) -> Result<MemberId, Error> {
     let owner = ownership::query::of(view, cluster.id)?.and_then(|row| row.owner());
     owner.ok_or_else(|| Error::busy("the cluster has no owner yet"))
 }

@@ -16,6 +16,6 @@ mod relay;
 mod serving;
 pub(crate) mod session;
 mod spec;
-mod state;
+pub(crate) mod state;
 mod update;
 pub(crate) mod volume;

@@ -85,13 +85,13 @@ impl<'a> Rollout<'a> {
 /// The reason why a container needs its user's attention.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "ContainerProblem")]
-pub(super) struct Problem<'a> {
+pub(crate) struct Problem<'a> {
     cause: &'a str,
     remedy: &'static str,
 }
 
 impl<'a> Problem<'a> {
-    pub(super) fn of(container: &'a Container) -> Option<Self> {
+    pub(crate) fn of(container: &'a Container) -> Option<Self> {
         if let Some(cause) = &container.rollout_failure {
             // After a failed scaling, a rollback would undo the update before it.
             let remedy = if container.is_settled() {

@@ -10,7 +10,7 @@
 pub(crate) mod classic;
 mod operations;
 mod output;
-mod problem;
+pub(crate) mod problem;
 mod source;
 
 use model::workload::WorkloadKind;

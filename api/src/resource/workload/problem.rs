@@ -8,13 +8,13 @@ use serde::Serialize;
 /// The reason why a workload needs its user's attention.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "WorkloadProblem")]
-pub(super) struct Problem {
+pub(crate) struct Problem {
     cause: String,
     remedy: &'static str,
 }
 
 impl Problem {
-    pub(super) fn of(workload: &Workload) -> Option<Self> {
+    pub(crate) fn of(workload: &Workload) -> Option<Self> {
         let wanted = workload.spec.replicas.unwrap_or(1);
         let cause = match (workload.status(), &workload.status_reason, workload.ready) {
             (WorkloadStatus::Succeeded, ..) => return None,

@@ -62,6 +62,7 @@ pub(crate) fn engine(reported: SystemInfo, address: Option<String>) -> ObservedE
         ready: true,
         processors: reported.ncpu.and_then(|count| u32::try_from(count).ok()).unwrap_or(0),
         memory_bytes: reported.mem_total.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or(0),
+        kube_version: None,
     };
     let parts = [("api".to_owned(), "ok".to_owned()), (format!("{name}.Ready"), "True".to_owned())];
     ObservedEngine {
@@ -159,13 +160,13 @@ fn cause(state: &ContainerState) -> Option<String> {
     match (state.status, state.oom_killed, state.exit_code) {
         (Some(DockerStatus::RUNNING), ..) => failed_check(state),
         (Some(DockerStatus::EXITED | DockerStatus::RESTARTING), Some(true), _) => {
-            Some("killed: out of memory".to_owned())
+            Some(drivers_core::observed::OUT_OF_MEMORY.to_owned())
         }
         (Some(DockerStatus::EXITED), _, Some(code)) if code != 0 => {
             Some(format!("ended with exit status {code}"))
         }
         (Some(DockerStatus::RESTARTING), _, Some(code)) => {
-            Some(format!("restarting after exit status {code}"))
+            Some(format!("{} {code}", drivers_core::observed::RESTARTING))
         }
         (Some(DockerStatus::DEAD), ..) => Some("the engine failed to remove the container".to_owned()),
         (Some(DockerStatus::REMOVING), ..) => Some("the container is being removed".to_owned()),
@@ -186,6 +187,21 @@ mod tests {
     use bollard::models::ContainerConfig;
 
     const ID: &str = "00000000-0000-0000-0000-000000000001";
+
+    #[test]
+    fn a_crash_loop_keeps_its_exit_status_until_it_ends() {
+        let observe = |status, running, earlier: Option<String>| {
+            let reported = ContainerInspectResponse { restart_count: Some(4), ..reported(status, "", 3) };
+            let serving = Some(model::container::Serving { running, ..Default::default() });
+            ObservedContainer { serving, ..container(reported).unwrap() }
+                .with_last_crash(earlier.as_deref(), 1)
+                .reason
+        };
+        let crashed = observe(DockerStatus::RESTARTING, 0, None);
+        assert_eq!(crashed.as_deref(), Some("4 restarts; restarting after exit status 3"));
+        assert_eq!(observe(DockerStatus::RUNNING, 0, crashed.clone()), crashed);
+        assert_eq!(observe(DockerStatus::RUNNING, 1, crashed).as_deref(), Some("4 restarts"));
+    }
 
     fn reported(word: DockerStatus, error: &str, exit_code: i64) -> ContainerInspectResponse {
         let labels = [(mark::CONTAINER, ID), (mark::CLUSTER, ID), (mark::EPOCH, "7")];

@@ -22,8 +22,6 @@ use super::{
 
 /// The restarts after which a replica has failed, unless it runs steadily.
 const MAX_RESTARTS: i64 = 3;
-/// The exit status after SIGKILL.
-const KILLED: i64 = 128 + 9;
 
 fn phase(replica: &Replica, spec: &ContainerSpec, now: Option<Timestamp>) -> Phase {
     let serving = replica.serving();
@@ -106,7 +104,9 @@ pub(super) async fn step(
                 Err(error) => return Err(error),
             };
             containers::remove(client, &replica.observed.external_id).await?;
-            if replica.observed.status == ContainerStatus::Running && exit_code == Some(KILLED) {
+            if replica.observed.status == ContainerStatus::Running
+                && exit_code == Some(drivers_core::observed::KILLED)
+            {
                 return Ok(Converging::Noted(format!(
                     "warning: a replica was killed, because it had not ended {} s after SIGTERM; stop_timeout sets that time",
                     replica.grace.as_secs()

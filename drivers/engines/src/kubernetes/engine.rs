@@ -14,7 +14,7 @@ use futures::{future::join_all, stream::BoxStream};
 use http::Method;
 use model::{
     id::{ClusterId, WorkloadId},
-    peer::session::SessionOpen,
+    peer::{inspection::Inspection, session::SessionOpen},
     workload::WorkloadKind,
 };
 use serde_json::Value;
@@ -26,7 +26,7 @@ use crate::{
         client::{Client, Payload, with_timeout},
         cordon, drain,
         error::{CallError, ErrorResponse},
-        kubeadm,
+        inspection, kubeadm,
         list::{fetch, find, list_all},
         object::{self, DEFAULT, text},
         observe::{self, NodeStatus},
@@ -198,6 +198,15 @@ impl Engine for KubernetesEngine {
             return Ok(None);
         }
         with_timeout(limit::LOOK, "list its nodes", watch::nodes(&self.client, self.cluster)).await.map(Some)
+    }
+
+    async fn inspect(&self) -> Result<Option<Inspection>, Error> {
+        // The other pods of a shared server are other tenants'.
+        if self.namespace_on_server.is_some() {
+            return Ok(None);
+        }
+        let read = inspection::read(&self.client, jiff::Timestamp::now());
+        with_timeout(limit::LOOK, "list its workloads", Box::pin(read)).await.map(Some)
     }
 
     fn drains(&self) -> bool {

@@ -6,7 +6,7 @@ use drivers_core::{
     NodeCoverage, ObservedEngine, ObservedNode, ObservedWorkload, WorkloadName, untrusted::select::Fields,
 };
 use model::{
-    cluster::Health,
+    cluster::{Health, skew::KubeVersion},
     workload::{WorkloadKind, WorkloadStatus},
 };
 use serde_json::Value;
@@ -14,6 +14,7 @@ use serde_json::Value;
 use crate::kubernetes::{
     lenient::{self, non_empty},
     object::{Metadata, text},
+    quantity,
     schema::{Controller, Node, Pod, PodStatus, Service},
 };
 
@@ -29,7 +30,7 @@ pub(super) const CONDITIONS: &[&str] = &["status", "conditions", "type"];
 #[rustfmt::skip]
 pub(super) const NODE_DETAILS: &[&str] = &[
     MASTERS[0], MASTERS[1], "addresses", "address", "capacity", "cpu", "memory",
-    "nodeInfo", "osImage", "containerRuntimeVersion",
+    "nodeInfo", "osImage", "containerRuntimeVersion", "kubeletVersion",
 ];
 pub(super) const NODE: Fields = Fields::new(&[Metadata::FIELDS, CONDITIONS, NODE_DETAILS]);
 /// The fields that [`workload`] needs.
@@ -102,25 +103,9 @@ pub(super) fn observed_node(node: &Node) -> ObservedNode {
         master: MASTERS.iter().any(|label| metadata.labels.contains_key(*label)),
         ready: node.readiness() == "True",
         processors: status.capacity.cpu.parse().unwrap_or_default(),
-        memory_bytes: bytes(&status.capacity.memory).unwrap_or_default(),
+        memory_bytes: quantity::units(&status.capacity.memory).unwrap_or_default(),
+        kube_version: KubeVersion::parse(&status.node_info.kubelet_version),
     }
-}
-
-/// Parses a memory quantity such as `16Gi`.
-fn bytes(amount: &str) -> Option<u64> {
-    let digits = amount.trim_end_matches(|letter: char| letter.is_ascii_alphabetic());
-    let unit: u64 = match amount.strip_prefix(digits)? {
-        "" => 1,
-        "k" => 1000,
-        "M" => 1_000_000,
-        "G" => 1_000_000_000,
-        "Ki" => 1 << 10,
-        "Mi" => 1 << 20,
-        "Gi" => 1 << 30,
-        "Ti" => 1 << 40,
-        _ => return None,
-    };
-    digits.parse::<u64>().ok()?.checked_mul(unit)
 }
 
 /// Converts an object to a workload, or returns `None` if it is not ours. `namespace` is the tenant's name
@@ -178,7 +163,7 @@ fn pod(pod: &Pod) -> StatusFields {
 }
 
 /// Formats a status or condition as `reason: message`.
-fn explanation(reason: &str, message: &str) -> Option<String> {
+pub(super) fn explanation(reason: &str, message: &str) -> Option<String> {
     match (reason, message) {
         ("", "") => None,
         (only, "") | ("", only) => Some(only.to_owned()),
@@ -188,19 +173,26 @@ fn explanation(reason: &str, message: &str) -> Option<String> {
 
 /// Returns why a container is waiting, or why the pod is unschedulable.
 fn waiting(status: &PodStatus) -> Option<String> {
-    for container in status.init_container_statuses.iter().chain(&status.container_statuses) {
+    blocked_container(status).or_else(|| unscheduled(status))
+}
+
+/// Returns why a container of the pod cannot start.
+pub(super) fn blocked_container(status: &PodStatus) -> Option<String> {
+    let mut causes = status.containers().filter_map(|container| {
         let waiting = &container.state.waiting;
-        let Some(cause) = explanation(&waiting.reason, &waiting.message) else { continue };
-        // These are normal stages of a start.
-        if !matches!(cause.as_str(), "ContainerCreating" | "PodInitializing") {
-            return Some(cause);
-        }
-    }
-    let unscheduled = status
+        explanation(&waiting.reason, &waiting.message)
+    });
+    // These are normal stages of a start.
+    causes.find(|cause| !matches!(cause.as_str(), "ContainerCreating" | "PodInitializing"))
+}
+
+/// Returns why no node takes the pod.
+pub(super) fn unscheduled(status: &PodStatus) -> Option<String> {
+    let condition = status
         .conditions
         .iter()
         .find(|condition| condition.kind == "PodScheduled" && condition.status == "False")?;
-    explanation(&unscheduled.reason, &unscheduled.message)
+    explanation(&condition.reason, &condition.message)
 }
 
 fn service(service: &Service) -> StatusFields {

@@ -16,27 +16,37 @@ pub(super) struct ObjectMeta {
     pub(super) namespace: String,
     pub(super) uid: String,
     pub(super) resource_version: String,
+    pub(super) creation_timestamp: String,
     pub(super) deletion_timestamp: Option<IgnoredAny>,
     pub(super) labels: BTreeMap<String, String>,
     pub(super) annotations: BTreeMap<String, String>,
     pub(super) owner_references: Vec<Owner>,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Owner {
-    pub(super) kind: String,
-    pub(super) controller: bool,
+impl ObjectMeta {
+    /// Returns the object that manages this one.
+    pub(super) fn controller(&self) -> Option<&Owner> {
+        self.owner_references.iter().find(|owner| owner.controller)
+    }
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
+pub(super) struct Owner {
+    pub(super) kind: String,
+    pub(super) name: String,
+    pub(super) controller: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub(super) struct Condition {
     #[serde(rename = "type")]
     pub(super) kind: String,
     pub(super) status: String,
     pub(super) reason: String,
     pub(super) message: String,
+    pub(super) last_transition_time: String,
 }
 
 fn readiness(conditions: &[Condition]) -> &'static str {
@@ -87,6 +97,7 @@ pub(super) struct NodeStatus {
     pub(super) conditions: Vec<Condition>,
     pub(super) addresses: Vec<NodeAddress>,
     pub(super) capacity: Capacity,
+    pub(super) allocatable: Capacity,
     pub(super) node_info: NodeInfo,
     pub(super) volumes_in_use: Vec<String>,
     pub(super) volumes_attached: Vec<AttachedVolume>,
@@ -112,6 +123,7 @@ pub(super) struct Capacity {
 pub(super) struct NodeInfo {
     pub(super) os_image: String,
     pub(super) container_runtime_version: String,
+    pub(super) kubelet_version: String,
     #[serde(rename = "bootID")]
     pub(super) boot_id: String,
     #[serde(rename = "machineID")]
@@ -137,6 +149,7 @@ pub(super) struct Pod {
 #[serde(default)]
 pub(super) struct ListedPod {
     pub(super) metadata: ObjectMeta,
+    pub(super) spec: PodSpec,
     pub(super) status: PodStatus,
 }
 
@@ -150,6 +163,25 @@ impl ListedPod {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct PodSpec {
     pub(super) node_name: String,
+    pub(super) init_containers: Vec<ContainerSpec>,
+    pub(super) containers: Vec<ContainerSpec>,
+    /// Those of the pod as a whole.
+    pub(super) resources: Requirements,
+    /// What its runtime class needs beyond the containers.
+    pub(super) overhead: Capacity,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct ContainerSpec {
+    pub(super) resources: Requirements,
+    pub(super) restart_policy: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Requirements {
+    pub(super) requests: Capacity,
 }
 
 #[derive(Default, Deserialize)]
@@ -165,16 +197,36 @@ pub(super) struct PodStatus {
     pub(super) container_statuses: Vec<ContainerStatus>,
 }
 
+impl PodStatus {
+    /// Returns the init containers, and then the others.
+    pub(super) fn containers(&self) -> impl Iterator<Item = &ContainerStatus> {
+        self.init_container_statuses.iter().chain(&self.container_statuses)
+    }
+}
+
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub(super) struct ContainerStatus {
+    pub(super) name: String,
+    pub(super) restart_count: u32,
     pub(super) state: ContainerState,
+    pub(super) last_state: ContainerState,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ContainerState {
     pub(super) waiting: Waiting,
+    pub(super) terminated: Option<Terminated>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Terminated {
+    pub(super) exit_code: u32,
+    pub(super) reason: String,
+    pub(super) started_at: String,
+    pub(super) finished_at: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -239,6 +291,21 @@ pub(super) struct ControllerStatus {
     pub(super) replicas: u32,
     pub(super) ready_replicas: u32,
     pub(super) conditions: Vec<Condition>,
+}
+
+/// A Deployment or a Job in a list.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct ListedController {
+    pub(super) metadata: ObjectMeta,
+    pub(super) status: ControllerStatus,
+}
+
+impl ListedController {
+    /// Returns the condition of this type, if it holds.
+    pub(super) fn condition(&self, kind: &str) -> Option<&Condition> {
+        self.status.conditions.iter().find(|condition| condition.kind == kind && condition.status == "True")
+    }
 }
 
 #[derive(Default, Deserialize)]

@@ -23,7 +23,6 @@ const REMEMBERED_RESTARTS: i64 = 4;
 const NODE_TIMEOUT: Duration = Duration::from_secs(2);
 /// The most nodes' containers that one poll inspects.
 const MAX_INSPECTIONS: usize = 16;
-const KILLED: i64 = 137;
 
 fn exit_code(task: &Task) -> Option<i64> {
     if !matches!(state(task), Some(State::COMPLETE | State::FAILED)) {
@@ -145,7 +144,7 @@ pub(super) async fn explain(
         let is_checked = service.service.spec.as_ref().and_then(spec::health_check).is_some();
         let Some(task) = count_restarts(service, container, now) else { continue };
         // A node can tell only of a failed health check, or of a lack of memory.
-        if !is_checked && exit_code(task) != Some(KILLED) {
+        if !is_checked && exit_code(task) != Some(drivers_core::observed::KILLED) {
             continue;
         }
         inspections.push(async move {

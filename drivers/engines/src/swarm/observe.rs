@@ -298,6 +298,7 @@ fn node(reported: Node) -> Option<ObservedNode> {
         ready: status.state == Some(NodeState::READY) && desired.availability == Some(Availability::ACTIVE),
         processors: u32::try_from(processors).unwrap_or(0),
         memory_bytes: resources.memory_bytes.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or(0),
+        kube_version: None,
     })
 }
 

@@ -281,6 +281,8 @@ pub struct Conductor {
     pub leader_weight: u32,
     /// The shortest and longest interval between two polls of a cluster.
     pub poll_interval: (Duration, Duration),
+    /// The interval of the check for failing workloads.
+    pub workload_interval: Duration,
     /// The most engines whose events are watched.
     pub watches: usize,
     /// A cluster's health becomes unknown if it could not be polled for this long.

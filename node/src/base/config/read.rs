@@ -270,6 +270,7 @@ impl<'a> Reader<'a> {
             margin: self.duration("conductor.margin")?,
             leader_weight: self.number("conductor.leader_weight", 1, 100)?,
             poll_interval: (poll_min, poll_max),
+            workload_interval: self.duration("conductor.workload_interval")?,
             watches: self.number("conductor.watches", 0, 1_000_000)?,
             health_timeout: self.duration("conductor.health_timeout")?,
         })

@@ -68,6 +68,7 @@ impl Monitor {
             loop {
                 let statuses = query_members(handle, &handle.status()).await;
                 conditions.checked().withdrawn = fitness.update(&statuses, Instant::now());
+                conditions.checked().newest_backup_s = super::group::newest_backup_s(&statuses);
                 let mut all = conditions.of_group(&statuses);
                 conditions.checked().group.clone_from(&all);
                 all.retain(|condition| condition.member.is_none_or(|member| member == handle.member().0));

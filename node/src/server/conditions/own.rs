@@ -52,6 +52,8 @@ pub(super) struct Checked {
     pub(super) withdrawn: Vec<String>,
     /// The conditions of all members at the last comparison.
     pub(super) group: Vec<Condition>,
+    /// The age of the newest scheduled backup at that comparison, in seconds.
+    pub(super) newest_backup_s: Option<u64>,
 }
 
 /// A member's conditions. Clones share them.
@@ -81,6 +83,11 @@ impl Conditions {
     /// Returns the conditions of all members as of the last comparison.
     pub(crate) fn last_of_group(&self) -> Vec<Condition> {
         self.checked().group.clone()
+    }
+
+    /// Returns the age of the newest scheduled backup as of the last comparison, in seconds.
+    pub(crate) fn newest_backup_s(&self) -> Option<u64> {
+        self.checked().newest_backup_s
     }
 
     /// Returns the drivers and servers that this member should not announce.

@@ -237,6 +237,10 @@ impl Control for ControlHandler {
         self.conditions.last_of_group()
     }
 
+    fn newest_backup_s(&self) -> Option<u64> {
+        self.conditions.newest_backup_s()
+    }
+
     async fn backup(
         &self,
         operator: &Operator,

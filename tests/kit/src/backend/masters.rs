@@ -9,7 +9,7 @@ use std::{
 use super::{
     Tls,
     cloud::{Cloud, Server, Stack},
-    kubernetes::{FakeKubernetes, Node},
+    kubernetes::{FakeKubernetes, Kubernetes, Node},
 };
 use crate::Error;
 
@@ -40,11 +40,33 @@ impl Masters {
             stack.api_address = Some(api.listener.url());
             let nodes = nodes(stack);
             if registered.as_ref() != Some(&nodes) {
-                api.with(|kubernetes| kubernetes.set_nodes(&nodes));
+                api.with(|kubernetes| {
+                    kubernetes.set_nodes(&nodes);
+                    report_versions(kubernetes, &nodes);
+                });
                 *registered = Some(nodes);
             }
         }
         Ok(())
+    }
+
+    /// Returns the API at this URL.
+    pub fn api(&self, url: &str) -> Option<&FakeKubernetes> {
+        self.apis.values().map(|(api, ..)| api).find(|api| api.listener.url() == url)
+    }
+}
+
+/// A node whose image has a name such as `kubernetes-v1.34.3` reports that version. So does the API of such a
+/// master.
+fn report_versions(kubernetes: &mut Kubernetes, nodes: &[Node]) {
+    for Node { name, boot: image, .. } in nodes {
+        let Some((_, number)) = image.split_once("-v1.") else { continue };
+        let version = format!("v1.{number}");
+        let status = serde_json::json!({"status": {"nodeInfo": {"kubeletVersion": version}}});
+        kubernetes.patch(&format!("/api/v1/nodes/{name}"), &status);
+        if name.starts_with("master") {
+            kubernetes.release = version;
+        }
     }
 }
 

@@ -8,7 +8,7 @@
 //! It has resource versions, preconditions, merge patches, server-side apply, selectors, pagination, watches,
 //! and evictions with disruption budgets. Controllers act at once: a new pod runs on the first node, and a
 //! deleted pod or namespace is gone. Only an evicted pod stays, until the test removes it, and an object with
-//! finalizers, until it loses them. Where versions differ, it behaves like 1.34, although it reports 1.20. It
+//! finalizers, until it loses them. Where versions differ, it behaves like 1.34, although it reports 1.20 by default. It
 //! also has the types of a management cluster of Cluster API, without their controllers.
 //!
 //! Not implemented: authorization, admission, defaults, validation other than of names and service ports,

@@ -46,6 +46,7 @@ impl Kubernetes {
             "conditions": [{"type": "Ready", "status": "True"}],
             "addresses": address.as_ref().map(|address| json!([{"type": "InternalIP", "address": address}])),
             "capacity": {"cpu": "2", "memory": "4Gi"},
+            "allocatable": {"cpu": "2", "memory": "4Gi"},
             "nodeInfo": {"bootID": boot},
         });
         self.patch(

@@ -44,6 +44,7 @@ const RESOURCES: &[Resource] = &[
     Resource { api_version: "discovery.k8s.io/v1", kind: "EndpointSlice", plural: "endpointslices" },
     Resource { api_version: "apps/v1", kind: "Deployment", plural: "deployments" },
     Resource { api_version: "apps/v1", kind: "StatefulSet", plural: "statefulsets" },
+    Resource { api_version: "batch/v1", kind: "Job", plural: "jobs" },
     Resource { api_version: "networking.k8s.io/v1", kind: "NetworkPolicy", plural: "networkpolicies" },
     Resource { api_version: "policy/v1", kind: "PodDisruptionBudget", plural: "poddisruptionbudgets" },
     Resource {
@@ -214,10 +215,14 @@ impl KubernetesRequest {
     }
 }
 
-/// Evaluates a list of the terms `name=value` and `name`.
+/// Evaluates a list of the terms `name=value`, `name!=value` and `name`.
 fn matches<'a>(selector: Option<String>, value_of: impl Fn(&str) -> Option<&'a Value>) -> bool {
-    selector.iter().flat_map(|selector| selector.split(',')).all(|term| match term.split_once('=') {
-        Some((name, wanted)) => value_of(name).is_some_and(|value| value == wanted),
-        None => value_of(term).is_some(),
+    let equals = |name, wanted: &str| value_of(name).is_some_and(|value| value == wanted);
+    selector.iter().flat_map(|selector| selector.split(',')).all(|term| {
+        match (term.split_once("!="), term.split_once('=')) {
+            (Some((name, unwanted)), _) => !equals(name, unwanted),
+            (None, Some((name, wanted))) => equals(name, wanted),
+            (None, None) => value_of(term).is_some(),
+        }
     })
 }

@@ -57,6 +57,8 @@ impl Change {
 /// The methods that take a URL path act as another client or a controller would, without any check.
 #[derive(Clone, Debug)]
 pub struct Kubernetes {
+    /// The version that `/version` reports.
+    pub release: String,
     /// Whether `/readyz` reports that etcd has failed.
     pub etcd_failed: bool,
     /// The most items of a page, if the request has a limit. A server may return fewer than that limit, and
@@ -78,6 +80,7 @@ impl Default for Kubernetes {
         let history = VecDeque::new();
         let watches = broadcast::Sender::new(HISTORY);
         let mut new = Self {
+            release: "v1.20.2".to_owned(),
             etcd_failed: false,
             page_size: 2,
             later_groups: BTreeSet::new(),

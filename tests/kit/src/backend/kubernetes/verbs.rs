@@ -29,7 +29,7 @@ impl Kubernetes {
 
     fn route(&mut self, request: &KubernetesRequest) -> Executed {
         match request.path.as_str() {
-            "/version" => return Ok(looked(json!({"gitVersion": "v1.20.2"}))),
+            "/version" => return Ok(looked(json!({"gitVersion": self.release}))),
             "/readyz" if self.etcd_failed => {
                 return Err(Answer::plain(
                     500,
