@@ -128,3 +128,42 @@ export async function assertLayout(page) {
 export async function assertOnFirstScreen(part) {
   assert.ok(await part.evaluate((element) => element.getBoundingClientRect().bottom + scrollY < innerHeight), `${part} needs scrolling`);
 }
+
+/**
+ * Opens a tab of a cluster's page.
+ * @param {Page} page
+ * @param {string} name
+ */
+export function openTab(page, name) {
+  return page.getByRole('navigation', { name: 'Tabs' }).getByRole('link', { name }).click();
+}
+
+/**
+ * Opens the tab with a cluster's events, and unfolds all of them.
+ * @param {Page} page
+ */
+export async function showAllEvents(page) {
+  await openTab(page, 'Activity');
+  await region(page, 'Events').getByText('All events').click();
+}
+
+/**
+ * Checks that no line ends inside a word. Only a word that is longer than a phone's cell is wide may break.
+ * @param {Page} page
+ */
+export async function assertWholeWords(page) {
+  const broken = await page.getByRole('main').evaluate((main) => {
+    const found = [];
+    const texts = document.createTreeWalker(main, NodeFilter.SHOW_TEXT);
+    for (let text = texts.nextNode(); text; text = texts.nextNode()) {
+      for (const { 0: word, index } of (text.nodeValue ?? '').matchAll(/(?<![\w.])[\w.]{2,24}(?![\w.])/g)) {
+        const range = new Range();
+        range.setStart(text, index);
+        range.setEnd(text, index + word.length);
+        if (new Set([...range.getClientRects()].map(({ top }) => Math.round(top))).size > 1) found.push(word);
+      }
+    }
+    return found;
+  });
+  assert.deepEqual(broken, []);
+}

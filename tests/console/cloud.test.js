@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, before, test } from 'node:test';
-import { assertLayout, assertOnFirstScreen, button, connectionIs, launchBrowser, openConsole, region, statusIs, storedToken, submit, visit } from './browser.js';
+import { assertLayout, assertOnFirstScreen, button, connectionIs, launchBrowser, openConsole, openTab, region, statusIs, storedToken, submit, visit } from './browser.js';
 import { Group, MARKUP, until } from './members.js';
 
 /** @import { Page } from 'playwright-core' */
@@ -84,7 +84,7 @@ for (const [user, width] of Object.entries({ demo: 1280, other: 375 })) {
     const problems = region(page, 'Problems');
     const template = await group.createTemplate(token, { name: 'lab', coe: 'kubernetes', driver: 'attach', image_id: 'atomic', keypair_id: null });
     const cluster_uuid = await group.createCluster(token, 'shop', template);
-    await page.getByRole('row', { name: /shop.*Create complete.*Healthy/ }).waitFor();
+    await page.getByRole('row', { name: /shop.*v1.20.2.*Healthy.*Create complete/ }).waitFor();
     const pod = { metadata: { labels: { app: 'web' } }, spec: { containers: [{ name: 'web', image: 'nginx' }] } };
     const specs = { pods: pod.spec, services: { selector: { app: 'web' }, ports: [{ port: 80 }] }, rcs: { replicas: 3, template: pod } };
     for (const [collection, spec] of Object.entries(specs)) {
@@ -95,16 +95,19 @@ for (const [user, width] of Object.entries({ demo: 1280, other: 375 })) {
     await report('nodes', 'machine-2', { conditions: [{ type: 'Ready', status: 'Unknown' }] });
     await report('pods', 'web', { containerStatuses: [{ state: { waiting: { reason: 'CrashLoopBackOff', message: MARKUP } } }] });
     await problems.getByText('2 problems').waitFor();
-    for (const hasText of [/shop.*Unhealthy.*1 node not ready: machine-2.*Reboot or replace/s, /Pod.*web.*CrashLoopBackOff.*What to do/s]) {
+    for (const hasText of [/shop.*Unhealthy.*1 node not ready: machine-2.*Reboot or replace/s, /Pod.*web.*in shop.*CrashLoopBackOff.*What to do/s]) {
       await assertOnFirstScreen(problems.getByRole('listitem').filter({ hasText }));
     }
     await assertLayout(page);
 
     await problems.getByRole('link', { name: 'shop' }).click();
     await assertOnFirstScreen(page.getByRole('alert').filter({ hasText: '1 node not ready: machine-2' }));
+    await openTab(page, 'Nodes');
     await region(page, 'Nodes').getByRole('row', { name: /machine-2.*Not ready/ }).waitFor();
     await region(page, 'Nodes').getByText('1 of 2 ready').waitFor();
+    await openTab(page, 'Activity');
     await region(page, 'Events').getByRole('row', { name: /cluster.observed Warning.*machine-2/ }).first().waitFor();
+    await openTab(page, 'Workloads');
     for (const name of [/Pod.*Needs attention.*CrashLoopBackOff.*nginx/, /Service.*port 80/, /Replication controller.*3 replicas/]) {
       await region(page, 'Workloads').getByRole('row', { name }).waitFor();
     }

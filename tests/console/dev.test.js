@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { after, test } from 'node:test';
-import { assertLayout, assertOnFirstScreen, button, confirm, launchBrowser, logIn, openConsole, region, statusIs, submit, visit } from './browser.js';
+import { assertLayout, assertOnFirstScreen, button, confirm, launchBrowser, logIn, openConsole, openTab, region, showAllEvents, statusIs, submit, visit } from './browser.js';
 import { MARKUP, PATIENCE_MS, setting } from './members.js';
 
 /** @import { Page } from 'playwright-core' */
@@ -154,6 +154,7 @@ for (const width of [1280, 375]) {
 
     await follow('Cluster web');
     await region(page, 'Containers').getByText('Stopped').waitFor();
+    await showAllEvents(page);
     await region(page, 'Events').getByRole('row', { name: /operation.ended.* hello/ }).first().waitFor();
     await region(page, 'Events').getByRole('row', { name: /cluster.warning Warning/ }).first().waitFor();
     await assertLayout(page);
@@ -172,6 +173,7 @@ for (const width of [1280, 375]) {
     await page.getByRole('dialog').getByText('the data in its volume /data, its file system').waitFor();
     await confirm(page, 'Delete');
     await region(page, 'Containers').getByText('No containers').waitFor();
+    await openTab(page, 'Activity');
     await region(page, 'Operations').locator('summary', { hasText: 'Container stop' }).getByText('hello').waitFor();
     await button(page, 'Delete').click();
     await submit(page, { 'Type the cluster’s name to confirm': 'web' });
@@ -207,7 +209,7 @@ for (const width of [1280, 375]) {
     await logs.getByText(/^\d{4}-\d\d-\d\dT\S+ id /).waitFor();
 
     await visit(page, '/overview');
-    await assertOnFirstScreen(problems.getByRole('listitem').filter({ hasText: /no database.*What to do/s }));
+    await assertOnFirstScreen(problems.getByRole('listitem').filter({ hasText: /sick.*in web.*no database.*What to do/s }));
     await assertLayout(page);
     await problems.getByRole('link', { name: 'sick' }).click();
     await page.getByRole('alert').getByText('no database').waitFor();
@@ -219,8 +221,14 @@ for (const width of [1280, 375]) {
       const height = (await word.boundingBox())?.height ?? 0;
       assert.ok(height > 0 && height < 30, 'a name takes one line');
     }
+    await assertLayout(page);
+    await openTab(page, 'Activity');
     await region(page, 'Events').getByRole('row', { name: /container.observed Warning.* sick .*no database/ }).first().waitFor();
     await assertLayout(page);
+    await visit(page, '/clusters');
+    await page.getByRole('row', { name: /web.*1 container failing/ }).waitFor();
+    assert.equal(await page.locator('tbody .good').count(), 0);
+    await page.getByRole('table').getByRole('link', { name: 'web' }).click();
 
     await button(page, 'Run container').click();
     await page.getByRole('dialog').getByLabel('Restart').selectOption('always');

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { after, before, test } from 'node:test';
-import { button, confirm, connectionIs, launchBrowser, listedNames, logIn, openConsole, region, statusIs, submit, visit } from './browser.js';
+import { button, confirm, connectionIs, launchBrowser, listedNames, logIn, openConsole, openTab, region, showAllEvents, statusIs, submit, visit } from './browser.js';
 import { Group, MARKUP, until } from './members.js';
 
 /** @import { Page } from 'playwright-core' */
@@ -77,14 +77,18 @@ test('a cluster is created, resized and deleted', async (t) => {
   await submit(page, { Name: 'web', Workers: '2' });
   await statusIs(page, 'Create complete');
   const nodes = region(page, 'Nodes').locator('tbody tr');
+  await openTab(page, 'Nodes');
   await until('three nodes are shown', async () => (await nodes.count()) === 3);
+  await showAllEvents(page);
   await region(page, 'Events').getByText('cluster.created').waitFor();
   await region(page, 'Events').getByRole('row', { name: /operation.ended.* web .*cluster.create/ }).waitFor();
 
   await button(page, 'Resize').click();
   await submit(page, { Nodes: '4' });
   await statusIs(page, 'Update complete');
+  await openTab(page, 'Nodes');
   await until('five nodes are shown', async () => (await nodes.count()) === 5);
+  await openTab(page, 'Activity');
   assert.equal(await region(page, 'Operations').locator('summary').getByText('Succeeded').count(), 2);
 
   await button(page, 'Protect').click();
@@ -134,6 +138,7 @@ test('node groups are added, edited and deleted, and an upgrade shows its nodes 
   await plan.getByText('minion-000000').waitFor();
   assert.equal((await group.call('green-token', 'GET', `/v1/clusters/${uuid}/operations`)).operations[0].kind, 'nodegroup.delete');
   await page.keyboard.press('Enter');
+  await region(page, 'In progress').getByText(/^\d of \d nodes/).waitFor();
   for (const action of ['Pause', 'Abort']) {
     await page.getByRole('main').getByRole('button', { name: action }).click();
     await confirm(page, action);
@@ -170,6 +175,7 @@ test('a failed creation shows its reason and is retried', async (t) => {
   await statusIs(page, 'Create failed');
   assert.deepEqual(await page.getByRole('main').getByRole('button').allTextContents(), ['Retry', 'Protect', 'Delete']);
   await page.getByRole('alert').getByText((await group.call('blue-token', 'GET', `/v1/clusters/${uuid}`)).status_reason).waitFor();
+  await openTab(page, 'Activity');
   await region(page, 'Events').getByText('Failure', { exact: true }).first().waitFor();
   await visit(page, '/clusters');
   await region(page, 'Problems').getByRole('listitem').filter({ hasText: /Create failed.*retry the operation/s }).getByRole('link', { name: 'blue-retried' }).click();

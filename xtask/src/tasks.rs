@@ -86,7 +86,7 @@ const TASKS: &[Task] = &[
         needs: &[Compilers, TOOLS, Docker], run: |_| test::test() },
     Task { usage: "test-full [STEP…]", duration: "2 h", summary: "also Kubernetes, Swarm, OpenStack, larger samples, planted bugs, upgrades and packages",
         needs: &[Compilers, TOOLS, DPKG, Docker], run: test::full },
-    Task { usage: "test-console [pages] [cloud] [dev] [keystone] [scale]", duration: "5 min", summary: "the web console in Chromium",
+    Task { usage: "test-console [pages] [cloud] [dev] [fleet] [keystone] [scale]", duration: "7 min", summary: "the web console in Chromium",
         needs: &[Compilers], run: integrations::console },
     Task { usage: "chaos [CAMPAIGN [OPTION…]]", duration: "2 h", summary: "the chaos campaigns on real members; `chaos --help` lists them",
         needs: &[Compilers, TOOLS, Docker], run: chaos::run },

@@ -10,10 +10,10 @@ use model::{
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use super::require_enabled;
+use super::{outlines::NamedTemplate, require_enabled};
 use crate::{
     error::Error,
-    resource::cluster::{deletion, driver, hibernation, operations::readable},
+    resource::cluster::{deletion, driver, hibernation, operations::readable, successors::Successors},
     rest::{call::Call, reply::Reply},
 };
 
@@ -28,11 +28,15 @@ pub(crate) struct Features {
     /// Whether its nodes are a cloud's servers, which have the size of their flavor.
     has_servers: bool,
     has_kubeconfig: bool,
+    /// Whether it has a Kubernetes API of its own that should respond.
+    has_inspection: bool,
     has_short_lived_credentials: bool,
     has_snapshots: bool,
     can_take_snapshot: bool,
     can_resize: bool,
     can_upgrade: bool,
+    /// The template that the catalog recommends.
+    upgrade: Option<NamedTemplate>,
     /// Whether it has additional node groups that an upgrade can include.
     can_upgrade_all_groups: bool,
     /// Whether flavors, labels and the number of masters can be changed.
@@ -41,6 +45,9 @@ pub(crate) struct Features {
     can_hibernate: bool,
     can_wake: bool,
     can_rotate_keys: bool,
+    can_rotate_ca: bool,
+    /// Whether its API's address can be renewed, and its records resynced.
+    can_repair_records: bool,
     /// Whether a deletion would be refused because of the label `deletion_protection`.
     is_protected: bool,
     can_protect: bool,
@@ -65,6 +72,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
     let takes_changes = is_whole && (is_awake || cluster.is_asleep());
     let has_own_nodes =
         driver.is_some_and(|driver| driver.creates_servers() || driver.has_privileged_nodes(&cluster.coe));
+    let has_endpoint = cluster.observed.as_ref().is_some_and(|observed| observed.api_address.is_some());
     let groups = nodegroup::query::of_cluster(&*view, cluster.id)?;
     let masters = nodegroup::query::counts(&groups).masters;
     let is_maintained = driver::maintains_clusters(call, &cluster.driver);
@@ -79,7 +87,13 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
         has_own_nodes,
         has_servers: driver.is_some_and(Capabilities::creates_servers),
         has_kubeconfig: is_kubernetes && driver.is_some_and(|driver| driver.check_kubeconfig().is_ok()),
+        has_inspection: is_kubernetes && has_own_nodes && is_awake && has_endpoint,
         has_short_lived_credentials: is_maintained,
+        upgrade: Successors::read(&*view)?.of(&cluster).map(NamedTemplate::from),
+        can_rotate_ca: is_whole
+            && is_awake
+            && driver.is_some_and(|driver| driver.check_ca_rotation().is_ok()),
+        can_repair_records: is_maintained && cluster.operation.is_none(),
         has_snapshots,
         can_take_snapshot: has_snapshots && is_running,
         can_resize: has_own_nodes && is_running && cluster.permits(Need::Workers),

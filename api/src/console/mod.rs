@@ -1,5 +1,5 @@
-//! The web console under `/console`: static files, the calls that log a browser in and out, and the actions
-//! that it may offer.
+//! The web console under `/console`: static files, the calls that log a browser in and out, the actions
+//! that it may offer, and the summaries that would otherwise cost it a request per cluster.
 //!
 //! The console is a client of the REST API like any other. It keeps its token in the tab's session storage
 //! and sends it as `X-Auth-Token`. No cookie is set or read, so another site cannot make a request in the
@@ -11,7 +11,10 @@
 pub(crate) mod choices;
 pub(crate) mod features;
 pub(crate) mod files;
+pub(crate) mod fleet;
+pub(crate) mod inspection;
 pub(crate) mod labels;
+pub(crate) mod outlines;
 pub(crate) mod session;
 
 use crate::{error::Error, rest::call::Call};

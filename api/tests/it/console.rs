@@ -295,3 +295,57 @@ async fn ownership_summary_counts_clusters_by_owner() {
     assert_eq!((&summary.json()["total"], &summary.json()["counts"]), (&json!(2), &counts));
     server.get("/v1/jeroboam/ownership/summary").send().await.is(403);
 }
+
+#[test]
+fn the_console_has_decided_on_a_button_for_every_finding() {
+    let script = std::fs::read_to_string("src/console/assets/remedies.js").unwrap();
+    for code in model::cluster::finding::Code::ALL {
+        assert!(script.contains(&format!("'{}'", code.word())), "{code:?}");
+    }
+}
+
+#[tokio::test]
+async fn clusters_are_filtered_and_counted_by_finding_version_and_upgrade() {
+    let cluster = OwnedCluster::create("heat", "swarm", json!({"name": "c"})).await;
+    let code = model::cluster::finding::Code::WorkloadsUnchecked;
+    let observed = Some(Observed {
+        coe_version: Some("v1.34.3".to_owned()),
+        health: Some(Health::Healthy.into()),
+        health_reason: [(code.part().to_owned(), code.text("no"))].into(),
+        ..Observed::default()
+    });
+    cluster.observe(Observation { observed, ..Observation::default() }).await;
+    let server = &cluster.server;
+    let count = async |filter: &str| {
+        names(&server.get(&format!("/v1/clusters?{filter}")).send().await.is(200), "clusters").len()
+    };
+    for (filter, expected) in [
+        ("finding=workloads-unchecked", 1),
+        ("finding=workloads-failing", 0),
+        ("finding=node-not-ready", 0),
+        ("coe_version=v1.34*", 1),
+        ("coe_version=v1.34", 0),
+        ("upgradable=true", 0),
+        ("upgradable=false", 1),
+    ] {
+        assert_eq!(count(filter).await, expected, "{filter}");
+    }
+    server.get("/v1/clusters?finding=nothing").send().await.is(400);
+
+    let next = json!({"name": "next", "coe": "swarm", "image_id": "next"});
+    server.post("/v1/clustertemplates", &next.to_string()).at("latest").send().await.is(201);
+    let router = server.beside(|_| ());
+    for (template, entry, expected) in [
+        ("t", json!({"state": "deprecated", "successor": "next"}), 1),
+        ("next", json!({"state": "expired"}), 0),
+    ] {
+        let request = server.ask("PUT", &format!("/v1/jeroboam/catalog/{template}")).as_("admin");
+        request.typed("application/json", entry.to_string()).send().await.is(200);
+        assert_eq!(count("upgradable=true").await, expected);
+        assert_eq!(
+            server.get("/console/fleet").send_to(&router).await.is(200).json()["upgradable"],
+            expected
+        );
+    }
+    server.get("/console/clusters?ids=c").send_to(&router).await.is(400);
+}

@@ -30,7 +30,7 @@ fn programs(name: &str) -> Result<String> {
 }
 
 pub(crate) fn console(arguments: &[&str]) -> Result<()> {
-    let suites = selection(arguments, &["pages", "cloud", "dev", "keystone", "scale"])?;
+    let suites = selection(arguments, &["pages", "cloud", "dev", "fleet", "keystone", "scale"])?;
     let path = install::npm()?;
     install::debian(if variable("CHROMIUM").is_some() { &["openssl"] } else { &["openssl", "chromium"] })?;
     let browser = variable("CHROMIUM").or_else(|| which("chromium")).context("chromium is missing")?;

@@ -117,7 +117,7 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     manual(steps)?;
     steps.run("the manual as a book", || docs::book::build(&cache("manual")))?;
     steps.run("the web console in Chromium", || {
-        integrations::console(&["pages", "cloud", "dev", "keystone"])
+        integrations::console(&["pages", "cloud", "dev", "fleet", "keystone"])
     })?;
     steps.run("metrics, alerts and traces", integrations::monitoring)?;
     installations(steps)?;

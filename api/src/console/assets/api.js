@@ -8,9 +8,12 @@
  *   user_id: string, api_address: string | null, coe_version: string | null, labels: Record<string, string>, created_at: string,
  *   flavor_id: string | null, master_flavor_id: string | null, findings?: HealthFinding[], hibernation?: string}} Cluster
  * @typedef {{code: string, warning: boolean, cause: string, remedy: string, detail?: string}} HealthFinding
- * @typedef {{driver: string, coe: string} & Record<`has_${'own_nodes' | 'servers' | 'kubeconfig' | 'short_lived_credentials' | 'snapshots'}` |
- *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers' | 'take_snapshot' | 'protect' | 'delete_volumes' | 'upgrade_all_groups' | 'hibernate' | 'wake' | 'rotate_keys'}` |
- *   'is_protected' | 'deletes_volumes', boolean>} Features
+ * @typedef {{uuid: string, name: string}} NamedTemplate
+ * @typedef {{uuid: string, name: string, failing_containers: number, failing_workloads: number, upgrade: NamedTemplate | null}} Outline
+ * @typedef {{driver: string, coe: string, upgrade: NamedTemplate | null} &
+ *   Record<`has_${'own_nodes' | 'servers' | 'kubeconfig' | 'inspection' | 'short_lived_credentials' | 'snapshots'}` |
+ *   `can_${'resize' | 'upgrade' | 'change' | 'run_containers' | 'take_snapshot' | 'protect' | 'delete_volumes' | 'upgrade_all_groups'}` |
+ *   `can_${'hibernate' | 'wake' | 'rotate_keys' | 'rotate_ca' | 'repair_records'}` | 'is_protected' | 'deletes_volumes', boolean>} Features
  * @typedef {{uuid: string, name: string | null, address: string | null, nodegroup: string | null, role: string, ready: boolean}} ClusterNode
  * @typedef {{uuid: string, name: string | null, image: string, command: string | null, status: string, memory: string | null,
  *   environment: Record<string, string> | null, created_at: string, status_reason?: string, exit_code?: number, health?: string,
@@ -165,6 +168,18 @@ export async function listAll(get, path, pages = PAGES_MAX) {
     if (!response?.next) return { rows, isWhole: response !== null };
   }
   return { rows, isWhole: false };
+}
+
+/**
+ * Returns the outlines of at most 100 clusters, by their IDs.
+ * @param {Reader} reader
+ * @param {string[]} ids
+ * @returns {Promise<Map<string, Outline>>}
+ */
+export async function loadOutlines(reader, ids) {
+  /** @type {{clusters: Outline[]}} */
+  const { clusters } = (ids.length > 0 && (await reader.getIfAllowed(`console/clusters?ids=${[...new Set(ids)].join(',')}`))) || { clusters: [] };
+  return new Map(clusters.map((outline) => [outline.uuid, outline]));
 }
 
 /** Makes the reads of one refresh. They are linearizable, or stale if the member has no quorum. */

@@ -15,12 +15,14 @@ import { clusterHref, download, field } from './widgets.js';
 /**
  * A choice among the templates, which loads them.
  * @param {(template: Template) => boolean} fits
+ * @param {string} [recommended] the ID of the one that is selected
  */
-function templateField(fits) {
+function templateField(fits, recommended) {
   const [choice, remark] = [h('select', { name: 'template', required: true }, h('option', { value: '' }, 'Loading…')), h('small')];
   listAll((path) => request('GET', path), 'clustertemplates?sort_key=name').then(({ rows }) => {
     const options = rows.filter(fits).map(({ uuid, name, coe }) => h('option', { value: uuid }, `${name} (${coe})`));
     patch(choice, options.length > 0 ? options : h('option', { value: '' }, 'No suitable template'));
+    if (recommended && options.some(({ value }) => value === recommended)) choice.value = recommended;
     if (options.length === 0) patch(remark, h('a', { href: '#/templates' }, 'Create a template'));
   }, (error) => patch(choice, h('option', { value: '' }, errorText(error))));
   return h('div', {}, field('Template', choice), remark);
@@ -57,7 +59,7 @@ export function openCreateDialog() {
  * @param {Cluster} cluster
  * @param {Features} features
  */
-export function openUpgradeDialog(cluster, { coe, driver, can_upgrade_all_groups }) {
+export function openUpgradeDialog(cluster, { coe, driver, upgrade, can_upgrade_all_groups }) {
   /** @param {Template} template */
   const fits = (template) => template.coe === coe && (template.driver ?? driver) === driver;
   openPlanDialog({
@@ -65,7 +67,7 @@ export function openUpgradeDialog(cluster, { coe, driver, can_upgrade_all_groups
     action: 'Upgrade',
     // After a failure, the cluster's own template undoes the upgrade.
     fields: [
-      templateField((template) => fits(template) && (template.uuid !== cluster.cluster_template_id || cluster.status.endsWith('FAILED'))),
+      templateField((template) => fits(template) && (template.uuid !== cluster.cluster_template_id || cluster.status.endsWith('FAILED')), upgrade?.uuid),
       can_upgrade_all_groups && field('Additional node groups', h('select', { name: 'groups' },
         h('option', { value: '' }, 'Those with the label upgrade_with_cluster'),
         h('option', { value: 'true' }, 'All'),
@@ -104,6 +106,33 @@ export function openKeyRotationDialog(cluster) {
     fields: [h('p', {}, 'Everyone needs a new kubeconfig afterwards, and every token of a service account ends. Pods get new tokens, and workloads are restarted.')],
     build: () => ['POST', `v1/clusters/${cluster.uuid}/actions/rotate-keys`],
     message: `Rotating the keys of ${cluster.name}.`,
+  });
+}
+
+/** @param {Cluster} cluster */
+export function openCaRotationDialog(cluster) {
+  openPlanDialog({
+    title: `Rotate the CA of ${cluster.name}`,
+    action: 'Rotate the CA',
+    fields: [h('p', {}, 'Everyone needs a new kubeconfig afterwards. The tokens of service accounts stay valid.')],
+    build: () => ['PATCH', `v1/certificates/${cluster.uuid}`],
+    message: `Rotating the CA of ${cluster.name}.`,
+  });
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {'Renew the address' | 'Resync'} action
+ */
+export function openRepairDialog(cluster, action) {
+  const resyncs = action === 'Resync';
+  openPlanDialog({
+    title: `${action}: ${cluster.name}`,
+    action,
+    fields: [h('p', {}, resyncs ? 'Jeroboam’s records are brought in line with the cloud. No server is changed.'
+      : 'The API gets a new floating IP. Everyone needs a new kubeconfig afterwards.')],
+    build: () => ['POST', `v1/clusters/${cluster.uuid}/actions/${resyncs ? 'resync' : 'renew-address'}`],
+    message: `${action}: accepted.`,
   });
 }
 

@@ -1,17 +1,21 @@
 // The list of clusters. The server filters, sorts and pages it, so the browser holds one page however many clusters exist.
 
+import { loadOutlines } from './api.js';
 import { openCreateDialog } from './cluster-actions.js';
 import { h } from './dom.js';
-import { words } from './format.js';
+import { attentionLinks } from './fleet.js';
+import { count, words } from './format.js';
 import { keepFresh } from './live.js';
-import { clusterProblem, problemCard } from './problems.js';
+import { clusterProblem, failingBadge, findingOf, problemCard } from './problems.js';
 import { badge, clusterHref, emptyState, relativeTime, statusBadge, table } from './widgets.js';
 
-/** @import { Cluster, Reader, Session } from './api.js' */
-/** @typedef {{clusters: Cluster[], hasPrevious: boolean, hasNext: boolean}} ListPage */
+/** @import { Cluster, Outline, Reader, Session } from './api.js' */
+/** @typedef {{clusters: Cluster[], outlines: Map<string, Outline>, hasPrevious: boolean, hasNext: boolean}} ListPage */
 
 const PAGE_SIZE = 50;
 const TYPING_PAUSE_MS = 250;
+/** The filters that links set, and that the API takes as they are. */
+const LINKED_FILTERS = ['problem', 'finding', 'upgradable', 'coe_version'];
 const STATUSES = { '': 'Any status', complete: 'Complete', in_progress: 'In progress', failed: 'Failed' };
 
 /**
@@ -50,10 +54,35 @@ async function loadPage(reader, query) {
     ...(marker && { marker }),
     ...(name && { name: `${name.replace(/\*$/, '')}*` }),
     ...(status && { status: `*_${status}` }),
+    ...Object.fromEntries([...query].filter(([key]) => LINKED_FILTERS.includes(key))),
   });
   const response = await reader.get(`v1/clusters/detail?${parameters}`);
-  const [clusters, more] = [response.clusters.slice(0, PAGE_SIZE), 'next' in response];
-  return before ? { clusters: clusters.reverse(), hasPrevious: more, hasNext: true } : { clusters, hasPrevious: Boolean(after), hasNext: more };
+  /** @type {Cluster[]} */
+  const clusters = response.clusters.slice(0, PAGE_SIZE);
+  const hasMore = 'next' in response;
+  const outlines = await loadOutlines(reader, clusters.map(({ uuid }) => uuid));
+  if (before) return { clusters: clusters.reverse(), outlines, hasPrevious: hasMore, hasNext: true };
+  return { clusters, outlines, hasPrevious: Boolean(after), hasNext: hasMore };
+}
+
+/** @param {Cluster} cluster */
+function versionCell(cluster) {
+  const behind = findingOf(cluster, 'group-behind');
+  return Boolean(cluster.coe_version) && [
+    h('div', { class: 'subject' }, h('span', { class: 'word' }, cluster.coe_version), behind && badge('warn', 'Group behind')),
+    behind && h('p', { class: 'cause muted' }, behind.cause.replace(/^.*?, but the node group /, '')),
+  ];
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {Outline} [outline]
+ */
+function healthCell(cluster, outline) {
+  if (cluster.hibernation) return badge('neutral', words(cluster.hibernation));
+  const failing = failingBadge(cluster, outline);
+  return failing && cluster.health_status === 'HEALTHY' ? failing
+    : h('div', { class: 'subject' }, statusBadge(cluster.health_status, clusterProblem(cluster) !== null), failing);
 }
 
 /**
@@ -61,10 +90,10 @@ async function loadPage(reader, query) {
  * @param {URLSearchParams} query
  * @param {Session} session
  */
-function view({ clusters, hasPrevious, hasNext }, query, session) {
+function view({ clusters, outlines, hasPrevious, hasNext }, query, session) {
   if (clusters.length === 0) {
     if (query.has('after') || query.has('before')) return [pageGone(query)];
-    const filtered = query.has('name') || query.has('status');
+    const filtered = ['name', 'status', ...LINKED_FILTERS].some((key) => query.has(key));
     return [filtered ? emptyState('No cluster matches', 'Change or clear the filters.') : emptyState('No clusters yet', 'New clusters appear here.')];
   }
   const { column, descending } = order(query);
@@ -77,11 +106,11 @@ function view({ clusters, hasPrevious, hasNext }, query, session) {
     h('a', { class: 'button', role: 'link', href: enabled && href(query, changes), 'aria-disabled': !enabled && 'true' }, label);
   const rows = table(clusters, (cluster) => cluster.uuid, [
     [sortLink('Name', 'name'), (cluster) => h('a', { class: 'name', href: clusterHref(cluster.uuid) }, cluster.name || cluster.uuid), sorted('name')],
-    ['Status', (cluster) => statusBadge(cluster.status, clusterProblem(cluster) !== null)],
-    ['Health', (cluster) => (cluster.hibernation ? badge('neutral', words(cluster.hibernation)) : statusBadge(cluster.health_status))],
-    ['Version', (cluster) => Boolean(cluster.coe_version) && h('span', { class: 'term' }, cluster.coe_version)],
-    ['Masters requested', (cluster) => cluster.master_count],
-    ['Workers requested', (cluster) => cluster.node_count],
+    ['Version', versionCell],
+    ['Upgrade to', ({ uuid }) => Boolean(outlines.get(uuid)?.upgrade) && h('span', { class: 'word' }, outlines.get(uuid)?.upgrade?.name)],
+    ['Health', (cluster) => healthCell(cluster, outlines.get(cluster.uuid))],
+    ['Status', (cluster) => statusBadge(cluster.status, clusterProblem(cluster) !== null || Boolean(failingBadge(cluster, outlines.get(cluster.uuid))))],
+    ['Requested', (cluster) => h('span', { class: 'term' }, `${count(cluster.master_count, 'master')}, ${count(cluster.node_count, 'worker')}`)],
     session.all_projects && ['Project', (cluster) => h('code', {}, cluster.project_id)],
     [sortLink('Created', 'created'), (cluster) => relativeTime(cluster.created_at), sorted('created')],
   ]);
@@ -106,6 +135,7 @@ export function clusterList(session, signal) {
   const name = h('input', { type: 'search', placeholder: 'Name starts with…', 'aria-label': 'Filter by name', 'aria-keyshortcuts': '/' });
   const status = h('select', { 'aria-label': 'Filter by status' }, Object.entries(STATUSES).map(([value, label]) => h('option', { value }, label)));
   const results = h('div', { class: 'stack' });
+  const attention = attentionLinks(signal);
   let [query, loading, typing] = [new URLSearchParams(), new AbortController(), 0];
 
   /** @param {URLSearchParams} wanted */
@@ -142,9 +172,10 @@ export function clusterList(session, signal) {
   // This is the first page of those who have no overview.
   const problems = session.operator ? [] : [problemCard(session, signal)];
   return {
-    content: [...problems, h('div', { class: 'heading' }, heading, h('div', { class: 'buttons' }, name, status, create)), results],
+    content: [...problems, h('div', { class: 'heading' }, heading, h('div', { class: 'buttons' }, name, status, create)), attention.element, results],
     setQuery(wanted) {
       [name.value, status.value] = [wanted.get('name') ?? '', wanted.get('status') ?? ''];
+      attention.show(wanted);
       load(wanted);
     },
   };

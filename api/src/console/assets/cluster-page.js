@@ -1,55 +1,30 @@
-// One cluster: its details and its parts, operations and events.
+// One cluster: its heading with the actions, and its tabs.
 
+import { OPERATIONS_MAX, eventCard, loadEvents, operationButtons, operationCard } from './activity.js';
+import { loadOutlines } from './api.js';
 import { loadChoices } from './choices.js';
 import { newestInCluster } from './classic.js';
 import { kubeconfigAction, openChangeDialog, openHibernationDialog, openKeyRotationDialog, openUpgradeDialog } from './cluster-actions.js';
 import { openDeleteDialog, openProtectionDialog } from './cluster-deletion.js';
-import { CONTAINERS_MAX, containerCard } from './containers.js';
-import { openConfirmDialog } from './dialog.js';
-import { h } from './dom.js';
-import { count, dateTime, duration, uncolored, words } from './format.js';
-import { announce, keepFresh } from './live.js';
-import { groupCard, openResizeDialog, resizable } from './node-groups.js';
-import { clusterProblem } from './problems.js';
+import { summaryTab } from './cluster-summary.js';
+import { CONTAINERS_MAX } from './containers.js';
+import { h, patch } from './dom.js';
+import { count, words } from './format.js';
+import { InspectionLoader, failingCard } from './inspection.js';
+import { keepFresh } from './live.js';
+import { openResizeDialog, resizable } from './node-groups.js';
+import { NODES_MAX, nodeCard } from './nodes.js';
+import { clusterProblem, failingBadge } from './problems.js';
 import { snapshotCard } from './snapshots.js';
-import { addressLink, badge, button, chips, detailCard, emptyState, listCard, notice, problemNotice, relativeTime, statusBadge, table } from './widgets.js';
+import { badge, button, clusterHref, emptyState, statusBadge } from './widgets.js';
 import { loadWorkloads, workloadCard } from './workloads.js';
 
+/** @import { ClusterEvent, Operation } from './activity.js' */
 /** @import { Cluster, ClusterNode, Container, Features, NodeGroup, Reader, Session, Template } from './api.js' */
 /** @import { Choice } from './choices.js' */
+/** @import { Child } from './dom.js' */
+/** @import { Rights } from './remedies.js' */
 /** @import { Snapshot } from './snapshots.js' */
-/**
- * @typedef {{name: string, outcome: string, attempts: number, reason: string | null, begun_ms: number, ended_ms: number | null}} Step
- * @typedef {{operation: string, kind: string, state: string, reason: string | null, stuck: string | null, container: string | null,
- *   workload: string | null, nodegroup: string | null, accepted_ms: number, ended_ms: number | null, request_id: string, steps: Step[],
- *   roll: {paused: boolean, done: number, batch: string[], waiting: string[]} | null}} Operation
- * @typedef {{id: string, time: string, type: string, detail: string, reason: string | null, object: string, object_id: string, name: string,
- *   operation: string | null, outcome: string | null}} ClusterEvent
- */
-
-const NODES_MAX = 500;
-const OPERATIONS_MAX = 20;
-const EVENTS_MAX = 100;
-const EVENT_PAGES_MAX = 10;
-const RETRYABLE = ['FAILED', 'CANCELLED', 'UNKNOWN'];
-
-/**
- * Adds the newer events to `known`, and keeps the latest. The API lists them from the oldest, so a long history takes several refreshes.
- * @param {Reader} reader
- * @param {string} path
- * @param {ClusterEvent[]} known
- * @returns {Promise<{latest: ClusterEvent[], complete: boolean} | null>}
- */
-async function loadEvents(reader, path, known) {
-  let latest = known;
-  for (let page = 0; page < EVENT_PAGES_MAX; page += 1) {
-    const response = await reader.getIfAllowed(`${path}/events?after=${latest.at(-1)?.id ?? 0}`);
-    if (!response) return null;
-    latest = [...latest, ...response.events].slice(-EVENTS_MAX);
-    if (!response.next) return { latest, complete: true };
-  }
-  return { latest, complete: false };
-}
 
 /**
  * @param {Reader} reader
@@ -74,45 +49,38 @@ async function loadCluster(reader, uuid, knownEvents) {
   ]);
   const workloads = ['kubernetes', 'mesos'].includes(features.coe) && (await loadWorkloads(reader, uuid));
   const parts = { workloads, groups: groups?.nodegroups, nodes: nodes?.nodes, snapshots: snapshots?.snapshots, containers: containers?.containers };
-  return { cluster, features, template, ...parts, operations: operations?.operations, events: await loadEvents(reader, path, knownEvents) };
+  const outline = (await loadOutlines(reader, [uuid])).get(uuid);
+  return { cluster, features, template, outline, ...parts, operations: operations?.operations, events: await loadEvents(reader, path, knownEvents) };
 }
 
-/** @typedef {Awaited<ReturnType<typeof loadCluster>>} ClusterData */
+/** @typedef {Awaited<ReturnType<typeof loadCluster>> & {inspection?: import('./inspection.js').InspectionState}} ClusterData */
 
 /**
- * @param {Operation} operation the cluster's latest
- * @param {Session['allowed']} allowed
+ * An inspection is newer than the finding, and has the number.
+ * @param {ClusterData} data
  */
-function operationButtons({ operation, kind, state, roll }, allowed) {
-  /** @type {(action: string, text: string, style?: string) => Node} */
-  const offer = (action, text, style) => button(action, () => openConfirmDialog({
-    title: `${action}: ${words(kind).toLowerCase()}`, action, text, method: 'POST', path: `v1/operations/${operation}/${action === 'Abort' ? 'cancel' : action.toLowerCase()}`,
-  }), { style });
-  const isOpen = state === 'OPEN';
-  return [
-    allowed['operation:retry'] && RETRYABLE.includes(state) && offer('Retry', 'This starts a new operation with the same request.', 'primary'),
-    allowed['operation:pause'] && isOpen && roll?.paused === true && offer('Resume', 'The next batch of nodes starts.', 'primary'),
-    allowed['operation:pause'] && isOpen && roll?.paused === false && roll.waiting.length > 0 && offer('Pause', 'The running batch of nodes ends, and no other starts.'),
-    allowed['operation:cancel'] && isOpen && kind !== 'cluster.delete' && offer('Abort', 'The operation fails. Its finished steps are not undone.'),
-  ];
+function failingParts({ cluster, outline, inspection }) {
+  const found = inspection?.found;
+  if (found?.failing_count) return badge('bad', `${count(found.failing_count, 'workload')} failing`);
+  return failingBadge(found ? { ...cluster, findings: [] } : cluster, outline);
 }
 
 /**
  * @param {ClusterData} data
- * @param {Session['allowed']} allowed
- * @param {Session['allowed']} inProject
+ * @param {Rights} rights
  */
-function heading({ cluster, features, groups, operations, containers, workloads }, allowed, inProject) {
-  const parts = [...(containers ?? []), ...(workloads || []).flatMap(({ rows }) => rows)];
-  const failing = parts.filter((part) => part.problem).length;
-  const hasFailure = failing > 0 || clusterProblem(cluster) !== null;
+function heading(data, { allowed, inProject }) {
+  const { cluster, features, groups, operations } = data;
+  const failing = failingParts(data);
+  const hasFailure = Boolean(failing) || clusterProblem(cluster) !== null;
   const latest = operations?.find((operation) => !operation.container && !operation.workload);
   const health = (cluster.health_status ?? 'UNKNOWN') === 'UNKNOWN' ? 'HEALTH_UNKNOWN' : cluster.health_status;
-  const [kubeconfig, sized] = [kubeconfigAction(cluster, features, allowed), resizable(groups ?? [], features)];
+  const kubeconfig = kubeconfigAction(cluster, features, allowed);
+  const sized = resizable(groups ?? [], features);
   return h('div', { class: 'heading' },
     h('div', { class: 'title' }, h('h1', {}, cluster.name || cluster.uuid), statusBadge(cluster.status, hasFailure),
       cluster.hibernation ? badge('neutral', words(cluster.hibernation)) : statusBadge(health, hasFailure),
-      failing > 0 && badge('bad', `${count(failing, containers ? 'container' : 'workload')} failing`),
+      failing,
       features.is_protected && badge('neutral', 'Protected')),
     h('div', { class: 'buttons' },
       latest && operationButtons(latest, allowed),
@@ -129,124 +97,32 @@ function heading({ cluster, features, groups, operations, containers, workloads 
         button('Delete', () => openDeleteDialog(cluster, features), { style: 'caution' })));
 }
 
-/** @param {ClusterData} data */
-function details({ cluster, features, template }) {
-  return detailCard([
-    ['Template', template?.name ?? cluster.cluster_template_id],
-    ['Engine', [features.coe, cluster.coe_version].filter(Boolean).join(' ')],
-    ['Driver', features.driver],
-    ['API address', cluster.api_address && h('code', {}, addressLink(cluster.api_address))],
-    ['Created', dateTime(cluster.created_at)],
-    ['ID', h('code', {}, cluster.uuid)],
-    ['Project', h('code', {}, cluster.project_id)],
-    ['Creator', h('code', {}, cluster.user_id)],
-    ['Labels', chips(cluster.labels)],
-    ['Health checks', chips(cluster.health_status_reason)],
-  ]);
-}
-
-/** @param {ClusterNode[]} nodes */
-function nodeSummary(nodes) {
-  return nodes.length > 0 && `${nodes.filter((node) => node.ready).length} of ${nodes.length === NODES_MAX ? 'the first ' : ''}${nodes.length} ready`;
-}
-
-/** @param {ClusterNode[]} nodes */
-function nodeTable(nodes) {
-  return table(nodes.toSorted((a, b) => Number(a.ready) - Number(b.ready)), (node) => node.uuid, [
-    ['Name', (node) => node.name],
-    ['Group', (node) => node.nodegroup ?? node.role],
-    ['Address', (node) => node.address && h('code', {}, node.address)],
-    ['State', (node) => (node.ready ? badge('good', 'Ready') : badge('warn', 'Not ready'))],
-  ]);
-}
-
-/**
- * Returns the name of each operation's object, by the operation's ID. Only the events still have the name of a deleted object.
- * @param {ClusterData} data
- */
-function operationSubjects({ operations = [], containers = [], groups = [], events }) {
-  const names = new Map(events?.latest.map((event) => [event.object_id, event.name]));
-  for (const { uuid, name } of [...containers, ...groups]) names.set(uuid, name ?? '');
-  return new Map(operations.map(({ operation, container, workload, nodegroup, roll }) => {
-    const id = container ?? workload ?? nodegroup;
-    return [operation, [id && (names.get(id) || id), roll?.batch.join(', ')].filter(Boolean).join(': ')];
-  }));
-}
-
-/**
- * @param {Operation} operation
- * @param {string} [subject]
- */
-function operationRow({ operation, kind, state, reason, stuck, accepted_ms, ended_ms, request_id, steps }, subject) {
-  const timing = h('span', { class: 'muted' }, relativeTime(accepted_ms), ended_ms !== null && ` · took ${duration(ended_ms - accepted_ms)}`);
-  return h('details', { class: 'operation', 'data-key': operation },
-    h('summary', {}, h('b', {}, words(kind)), subject && h('code', { class: 'chip name' }, subject), statusBadge(state), stuck !== null && badge('warn', 'Stuck'), timing),
-    [stuck, reason].map((text) => text !== null && h('p', {}, text)),
-    steps.length > 0 && table([...steps.entries()], ([position]) => position, [
-      ['Step', ([, step]) => [h('code', {}, step.name), step.reason !== null && h('p', { class: 'muted' }, step.reason)]],
-      ['Outcome', ([, step]) => statusBadge(step.outcome)],
-      ['Attempts', ([, step]) => step.attempts],
-      ['Took', ([, step]) => (step.ended_ms === null ? null : duration(step.ended_ms - step.begun_ms))],
-    ]),
-    request_id !== '' && h('p', { class: 'muted' }, 'Request ', h('code', {}, request_id)));
-}
-
-/**
- * An operation's row has its steps, and their events would push the warnings out of view.
- * @param {ClusterEvent} event
- */
-function isRoutine({ type, reason, outcome }) {
-  return ['operation.step.begun', 'operation.step.ended'].includes(type) && !reason && outcome !== 'failure';
-}
-
-/** @param {ClusterEvent} event */
-function severityBadge({ type, outcome, detail, reason }) {
-  if (outcome === 'failure' || detail === 'Error') return badge('bad', 'Failure');
-  // An observation has a reason only if something is wrong.
-  const isWarning = /\.(warning|expiring|stuck)$/.test(type) || (type.endsWith('.observed') && (Boolean(reason) || detail === 'not ready'));
-  return isWarning && badge('warn', 'Warning');
-}
-
-/**
- * @param {ClusterEvent[]} events
- * @param {Map<string, string>} subjects by operation
- * @param {Cluster} cluster
- */
-function eventTable(events, subjects, cluster) {
-  return table(events.filter((event) => !isRoutine(event)).toReversed(), (event) => event.id, [
-    ['Time', (event) => h('time', {}, dateTime(event.time))],
-    ['Event', (event) => h('div', { class: 'subject event' }, h('code', { class: 'term' }, event.type), severityBadge(event))],
-    ['Object', ({ object, object_id, operation, name, detail }) =>
-      (object === 'operation' && subjects.get(operation ?? '')) || name || (detail.startsWith('cluster.') && cluster.name) || object_id],
-    ['Detail', ({ detail, reason }) => uncolored(reason && !detail.includes(reason) ? `${detail}: ${reason}` : detail)],
-  ]);
-}
-
 /**
  * @param {ClusterData} data
  * @param {Choice[]} flavors
  * @param {Session} session
+ * @param {string} wantedTab
  */
-function view(data, flavors, { allowed, project_id }) {
-  const { cluster, features, nodes, operations, events } = data;
+function view(data, flavors, { allowed, project_id }, wantedTab) {
+  const { cluster, features, workloads, inspection } = data;
   // As in Magnum, even an administrator resizes only the clusters of its own project. The same holds for their parts.
-  const inProject = cluster.project_id === project_id ? allowed : {};
-  const [problem, subjects] = [clusterProblem(cluster), operationSubjects(data)];
-  const progress = cluster.status.endsWith('IN_PROGRESS') && cluster.status_reason;
-  const eventRemark = events?.complete === false ? 'Still reading newer events' : events?.latest.length === EVENTS_MAX && `The latest ${EVENTS_MAX}`;
+  const rights = { allowed, inProject: cluster.project_id === project_id ? allowed : {} };
+  /** @type {Record<string, false | (() => (Child | undefined)[])>} */
+  const contents = {
+    summary: () => summaryTab(data, flavors, rights),
+    workloads: workloads && (() => [inspection && failingCard(inspection), workloadCard(workloads)]),
+    nodes: () => [nodeCard(data, rights.inProject)],
+    snapshots: features.has_snapshots && (() => [snapshotCard(data, rights.inProject)]),
+    activity: () => [operationCard(data), eventCard(data)],
+  };
+  const tabs = Object.keys(contents).filter((name) => contents[name]);
+  const tab = tabs.includes(wantedTab) ? wantedTab : 'summary';
+  const content = contents[tab];
   return [
-    heading(data, allowed, inProject),
-    h('div', { class: 'problem stack' }, problem && problemNotice(problem), progress ? notice('warn', progress) : null),
-    details(data),
-    features.coe !== 'kubernetes' && containerCard(data, inProject),
-    data.workloads && workloadCard(data.workloads),
-    features.has_own_nodes && groupCard({ ...data, nodes: nodes?.length === NODES_MAX ? undefined : nodes }, flavors, inProject),
-    features.has_snapshots && snapshotCard(data, inProject),
-    h('div', { class: 'columns' },
-      listCard('Nodes', nodes, nodes && nodeSummary(nodes), nodeTable),
-      listCard('Operations', operations, operations?.length === OPERATIONS_MAX && `The latest ${OPERATIONS_MAX}`, (all) =>
-        h('div', { class: 'scroll' }, all.map((operation) => operationRow(operation, subjects.get(operation.operation)))))),
-    listCard('Events', events?.latest, eventRemark, (all) => eventTable(all, subjects, cluster)),
+    heading(data, rights),
+    h('nav', { class: 'tabs', 'aria-label': 'Tabs' },
+      tabs.map((name) => h('a', { href: clusterHref(cluster.uuid, name), 'aria-current': name === tab && 'page', 'data-key': name }, words(name)))),
+    h('div', { class: 'stack', 'data-key': tab }, content && content()),
   ];
 }
 
@@ -258,27 +134,42 @@ function view(data, flavors, { allowed, project_id }) {
  */
 export function clusterPage(uuid, session, signal) {
   const content = h('div', { class: 'stack cluster' });
-  /** @type {ClusterEvent[]} */
-  let events = [];
+  const inspector = new InspectionLoader();
+  /** @type {ClusterData | undefined} */
+  let last;
   /** @type {Choice[] | undefined} */
   let flavors;
+  let tab = '';
+  /** @param {ClusterData} data */
+  const draw = (data) => view({ ...data, inspection: data.features.has_inspection ? inspector.state : undefined }, flavors ?? [], session, tab);
+  /** Shows another tab, or a part that was read beside the page, without reading the rest again. */
+  function redraw() {
+    const shown = content.querySelector(':scope > .stack:not(:empty)');
+    if (last && shown) patch(shown, draw(last));
+  }
   /** Nova is asked once, and the page does not wait for it. Without its answer, only the capacity is missing. */
   async function loadFlavors() {
     flavors = [];
     flavors = await loadChoices('flavors').then(({ choices }) => choices, () => []);
-    if (flavors.length > 0) announce();
+    redraw();
   }
   void keepFresh(content, signal, {
     async load(reader) {
-      const data = await loadCluster(reader, uuid, events);
-      events = data.events?.latest ?? [];
-      if (data.features.has_servers && !flavors) void loadFlavors();
-      document.title = `${data.cluster.name} · Jeroboam`;
-      return data;
+      last = await loadCluster(reader, uuid, last?.events?.latest ?? []);
+      if (last.features.has_servers && !flavors) void loadFlavors();
+      if (last.features.has_inspection) void inspector.refresh(reader, uuid, redraw);
+      document.title = `${last.cluster.name} · Jeroboam`;
+      return last;
     },
-    view: (data) => view(data, flavors ?? [], session),
+    view: draw,
     relevant: (change) => change.cluster === uuid,
     missing: emptyState('No such cluster', 'It has been deleted, or it belongs to another project.'),
   });
-  return { content: [h('a', { class: 'back', href: '#/clusters' }, 'All clusters'), content] };
+  return {
+    content: [h('a', { class: 'back', href: '#/clusters' }, 'All clusters'), content],
+    setQuery(query) {
+      tab = query.get('tab') ?? '';
+      redraw();
+    },
+  };
 }

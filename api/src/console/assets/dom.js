@@ -20,6 +20,19 @@ export function h(tag, attributes = {}, ...children) {
   return element;
 }
 
+/**
+ * Creates an element of a chart. Its sizes are attributes, because the Content Security Policy forbids inline styles.
+ * @param {'svg' | 'rect' | 'title'} tag
+ * @param {Record<string, string | number>} attributes
+ * @param {...(Child | Child[])} children
+ */
+export function svg(tag, attributes, ...children) {
+  const element = document.createElementNS('http://www.w3.org/2000/svg', tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, String(value));
+  element.append(...toNodes(children));
+  return element;
+}
+
 /** @param {(Child | Child[])[]} children */
 function toNodes(children) {
   const present = children.flat().filter((child) => child !== false && child != null);
@@ -60,7 +73,7 @@ function keyOf(node) {
  * @param {Node} wanted
  */
 function update(node, wanted) {
-  if (!(node instanceof HTMLElement && wanted instanceof HTMLElement)) {
+  if (!(node instanceof Element && wanted instanceof Element)) {
     if (node.nodeValue !== wanted.nodeValue) node.nodeValue = wanted.nodeValue;
     return node;
   }
@@ -68,7 +81,7 @@ function update(node, wanted) {
   if (node instanceof HTMLDetailsElement) wanted.toggleAttribute('open', node.open);
   for (const name of node.getAttributeNames()) if (!wanted.hasAttribute(name)) node.removeAttribute(name);
   for (const { name, value } of wanted.attributes) if (node.getAttribute(name) !== value) node.setAttribute(name, value);
-  node.onclick = wanted.onclick;
+  if (node instanceof HTMLElement && wanted instanceof HTMLElement) node.onclick = wanted.onclick;
   patch(node, [...wanted.childNodes]);
   return node;
 }

@@ -22,6 +22,23 @@ export function words(term) {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
+/**
+ * Turns a phrase of the API into a sentence.
+ * @param {string} text
+ */
+export function sentence(text) {
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+}
+
+/**
+ * Orders versions such as `v1.9.2` and `v1.34.0`.
+ * @param {string} one
+ * @param {string} other
+ */
+export function compareVersions(one, other) {
+  return one.localeCompare(other, 'en', { numeric: true });
+}
+
 /** @param {string | number} time */
 export function ago(time) {
   const elapsed = Date.now() - new Date(time).getTime();

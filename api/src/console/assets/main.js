@@ -5,6 +5,7 @@ import { clusterList } from './cluster-list.js';
 import { clusterPage } from './cluster-page.js';
 import { containerPage } from './container-page.js';
 import { h, patch } from './dom.js';
+import { fleetPage } from './fleet.js';
 import { errorText } from './format.js';
 import { watch } from './live.js';
 import { logOut, showLogin } from './login.js';
@@ -68,6 +69,7 @@ function createPage(path, session, signal) {
   if (path === '/quotas') return quotaPage(session, signal);
   if (path === '/clusters') return clusterList(session, signal);
   if (path === '/overview' && session.operator) return overview(session, signal);
+  if (path === '/fleet' && session.operator) return fleetPage(signal);
   return { content: [emptyState('No such page', h('a', { href: '#/clusters' }, 'Go to the clusters'))] };
 }
 
@@ -75,7 +77,7 @@ function createPage(path, session, signal) {
 function showConsole(session) {
   login = new AbortController();
   const { signal } = login;
-  const links = [...(session.operator ? ['Overview'] : []), 'Clusters', 'Templates', 'Quotas'].map((name) => h('a', { href: `#/${name.toLowerCase()}` }, name));
+  const links = [...(session.operator ? ['Overview', 'Fleet'] : []), 'Clusters', 'Templates', 'Quotas'].map((name) => h('a', { href: `#/${name.toLowerCase()}` }, name));
   const connection = h('span', { role: 'status', 'aria-label': 'Connection' });
   const main = h('main', { class: 'page stack', tabindex: -1 });
   document.body.replaceChildren(

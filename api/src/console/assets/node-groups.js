@@ -4,12 +4,52 @@ import { request } from './api.js';
 import { choiceField } from './choices.js';
 import { h } from './dom.js';
 import { given, pairsField, parsePairs, patchOf, textField } from './inputs.js';
+import { isBehind, usageMeter, versionCell } from './inspection.js';
 import { labelsField } from './labels.js';
 import { openPlanDialog } from './plan.js';
 import { actions, button, field, listCard, statusBadge, table } from './widgets.js';
 
-/** @import { Cluster, ClusterNode, Features, NodeGroup, Session } from './api.js' */
+/** @import { Cluster, ClusterNode, Features, NodeGroup } from './api.js' */
+/** @import { ClusterData } from './cluster-page.js' */
 /** @import { Choice } from './choices.js' */
+
+/** @param {ClusterNode} node */
+export function groupName({ nodegroup, role }) {
+  return nodegroup ?? `default-${role}`;
+}
+
+/**
+ * Returns the inspected nodes of a group.
+ * @param {ClusterData} data
+ * @param {NodeGroup} group
+ */
+function inspected({ nodes = [], inspection }, group) {
+  const names = new Set(nodes.filter((node) => groupName(node) === group.name).map(({ name }) => name));
+  return inspection?.found?.nodes.filter(({ name }) => names.has(name)) ?? [];
+}
+
+/**
+ * Returns the additional groups that run an earlier version than the masters. The default groups are upgraded with those.
+ * @param {ClusterData} data
+ */
+export function groupsBehind(data) {
+  return (data.groups ?? []).filter((group) => !group.is_default && isBehind(inspected(data, group), data.cluster.coe_version));
+}
+
+/**
+ * @param {Cluster} cluster
+ * @param {NodeGroup[]} groups
+ */
+export function openGroupUpgradeDialog(cluster, groups) {
+  const options = groups.map((group) => h('option', { value: group.uuid }, group.name));
+  openPlanDialog({
+    title: `Upgrade a group of ${cluster.name}`,
+    action: 'Upgrade',
+    fields: [field('Node group', h('select', { name: 'nodegroup' }, options), 'Its nodes are replaced, and get the image of the cluster’s template.')],
+    build: ({ nodegroup }) => ['POST', `v1/clusters/${cluster.uuid}/actions/upgrade`, { nodegroup, cluster_template: cluster.cluster_template_id }],
+    message: 'Upgrading the node group.',
+  });
+}
 
 /**
  * Returns the groups whose size can be changed.
@@ -117,30 +157,39 @@ function capacity({ flavor_id }, nodes, flavors) {
 }
 
 /**
- * @param {{cluster: Cluster, features: Features, groups?: NodeGroup[], nodes?: ClusterNode[]}} data `nodes` only if the list is whole
+ * @param {ClusterData} data with `nodes` only if the list is whole
  * @param {Choice[]} flavors
- * @param {Session['allowed']} allowed
+ * @param {import('./remedies.js').Rights} rights
  */
-export function groupCard({ cluster, features, groups, nodes }, flavors, allowed) {
+export function groupCard(data, flavors, { allowed, inProject }) {
+  const { cluster, features, groups, nodes } = data;
+  const isInspected = Boolean(nodes && data.inspection?.found);
+  const upgradable = allowed['cluster:upgrade'] && features.can_upgrade ? groupsBehind(data) : [];
   /** @param {NodeGroup} group */
   const path = (group) => `v1/clusters/${cluster.uuid}/nodegroups/${group.uuid}`;
   /** @type {(group: NodeGroup) => ClusterNode[] | undefined} */
-  const existing = (group) => nodes?.filter((node) => (node.nodegroup ?? `default-${node.role}`) === group.name);
+  const existing = (group) => nodes?.filter((node) => groupName(node) === group.name);
   /** @param {NodeGroup} group */
   const ready = (group) => existing(group)?.filter((node) => node.ready).length;
   /** @param {NodeGroup} group */
+  const hasFailure = (group) => ready(group) !== existing(group)?.length;
+  /** @param {NodeGroup} group */
   const buttons = (group) => features.can_resize && group.role !== 'master' && actions(
-    allowed['nodegroup:update'] && button('Edit', async () => openEditDialog(path(group), await request('GET', path(group)), features), { of: group.name }),
-    allowed['nodegroup:delete'] && !group.is_default && button('Delete', () => openDeleteDialog(path(group), group), { of: group.name, style: 'caution' }));
-  const add = allowed['nodegroup:create'] && features.can_resize && button('Add node group', () => openCreateDialog(cluster, features));
+    upgradable.includes(group) && button('Upgrade', () => openGroupUpgradeDialog(cluster, [group]), { of: group.name }),
+    inProject['nodegroup:update'] && button('Edit', async () => openEditDialog(path(group), await request('GET', path(group)), features), { of: group.name }),
+    inProject['nodegroup:delete'] && !group.is_default && button('Delete', () => openDeleteDialog(path(group), group), { of: group.name, style: 'caution' }));
+  const add = inProject['nodegroup:create'] && features.can_resize && button('Add node group', () => openCreateDialog(cluster, features));
   return listCard('Node groups', groups, add, (all) => table(all, (group) => group.uuid, [
-    ['Name', (group) => group.name],
-    ['Flavor', (group) => group.flavor_id],
+    ['Name', (group) => h('span', { class: 'name' }, group.name)],
+    isInspected && ['Version', (group) => versionCell(inspected(data, group), cluster.coe_version)],
+    ['Flavor', (group) => group.flavor_id && h('span', { class: 'word' }, group.flavor_id)],
     ['Requested', (group) => group.node_count],
     ['Existing', (group) => existing(group)?.length],
     ['Ready', ready],
-    flavors.length > 0 && ['Ready capacity', (group) => capacity(group, ready(group), flavors)],
-    ['Status', (group) => statusBadge(group.status)],
+    isInspected && ['CPU requested', (group) => usageMeter(inspected(data, group), 'millicores')],
+    isInspected && ['Memory requested', (group) => usageMeter(inspected(data, group), 'memory_bytes')],
+    !isInspected && flavors.length > 0 && ['Ready capacity', (group) => capacity(group, ready(group), flavors)],
+    ['Status', (group) => statusBadge(group.status, hasFailure(group))],
     ['Actions', buttons],
   ]));
 }

@@ -1,18 +1,18 @@
 // The operator's page: problems, then quorum, members and ownership. Those are the member's own state, because they are needed most without a quorum.
 
 import { h } from './dom.js';
-import { count, words } from './format.js';
+import { ago, count, words } from './format.js';
 import { keepFresh } from './live.js';
 import { OwnershipMap } from './ownership-map.js';
 import { problemCard } from './problems.js';
-import { badge, card, notice, relativeTime, table } from './widgets.js';
+import { badge, card, notice, relativeTime, table, tile } from './widgets.js';
 
 /** @import { Member, Session } from './api.js' */
 /** @import { Summary } from './ownership-map.js' */
 /** @import { Tone } from './widgets.js' */
 /** @typedef {{member: number, name: string, leader: number | null, term: number, applied: number, voters: number[], cluster_version: number,
- *   unready: string | null, conditions: Condition[]}} Status */
-/** @typedef {{severity: 'alarm' | 'warning', problem: string, remedy: string}} Condition */
+ *   unready: string | null, conditions: Condition[], newest_backup_s: number | null}} Status */
+/** @typedef {{severity: 'alarm' | 'warning', kind: string, member: number | null, problem: string, remedy: string}} Condition */
 
 /** No event reports that a member is down, so the members are polled. */
 const MEMBERS_INTERVAL_MS = 2000;
@@ -34,13 +34,16 @@ function quorum(status, members) {
   return spare === 0 ? { tone: 'warn', up, text: 'Cannot lose a voter' } : { tone: 'good', up, text: `Can lose ${count(spare, 'voter')}` };
 }
 
-/**
- * @param {string} label
- * @param {string} value
- * @param {import('./dom.js').Child} remark
- */
-function tile(label, value, remark) {
-  return h('section', { class: 'card tile', 'aria-label': label }, h('h2', {}, label), h('strong', {}, value), h('div', { class: 'muted' }, remark));
+/** @param {Status} status */
+function backupTile({ conditions, newest_backup_s }) {
+  /** @param {string} kind */
+  const has = (kind) => conditions.some((condition) => condition.kind === kind);
+  const hasBackup = typeof newest_backup_s === 'number';
+  const value = hasBackup ? ago(Date.now() - 1000 * newest_backup_s) : 'None';
+  if (has('backup_stale')) return tile('Last backup', value, badge('bad', 'Stale'));
+  if (has('backup_failed')) return tile('Last backup', value, badge('warn', 'The last attempt failed'));
+  if (has('no_backups')) return tile('Last backup', value, badge('warn', 'Not scheduled'));
+  return tile('Last backup', value, hasBackup && badge('good', 'On schedule'));
 }
 
 /** @param {Condition} condition */
@@ -48,10 +51,17 @@ function conditionNotice({ severity, problem, remedy }) {
   return notice(severity === 'alarm' ? 'bad' : 'warn', `${words(severity)}: ${problem}. Remedy: ${remedy}.`);
 }
 
-/** @param {Member} member */
-function stateBadge({ up, draining }) {
+/**
+ * @param {Member} member
+ * @param {Condition[]} conditions of all members
+ */
+function stateBadge({ member, up, draining }, conditions) {
+  const own = conditions.filter((condition) => condition.member === member);
+  const alarms = own.filter(({ severity }) => severity === 'alarm').length;
   if (!up) return badge('bad', 'Down');
-  return draining ? badge('warn', 'Draining') : badge('good', 'Up');
+  if (alarms > 0) return badge('bad', `Up, ${count(alarms, 'alarm')}`);
+  if (draining) return badge('warn', 'Draining');
+  return own.length > 0 ? badge('warn', `Up, ${count(own.length, 'warning')}`) : badge('good', 'Up');
 }
 
 /**
@@ -65,6 +75,8 @@ function view({ status, members, summary }, map) {
   const [failed, running] = [clusters('failed'), clusters('in_progress')];
   const leader = tone === 'bad' ? undefined : members.find((member) => member.member === status.leader);
   const down = members.filter((member) => !member.up).map((member) => member.name);
+  /** @param {Member} member */
+  const state = (member) => stateBadge(member, status.conditions);
   const failures = h('a', { href: '#/clusters?status=failed' }, badge('bad', `${failed.toLocaleString('en')} failed`));
   return [
     h('div', { class: 'problem stack' },
@@ -73,14 +85,14 @@ function view({ status, members, summary }, map) {
       ...status.conditions.map(conditionNotice)),
     h('div', { class: 'tiles' },
       tile('Quorum', `${up} of ${count(status.voters.length, 'voter')}`, badge(tone, text)),
-      tile('Leader', leader?.name ?? 'None', `Term ${status.term}`),
-      tile('Clusters', summary.total.toLocaleString('en'), h('span', {}, failed > 0 && failures, ` ${running.toLocaleString('en')} in progress`)),
-      tile('Log index', status.applied.toLocaleString('en'), `Applied on ${status.name}`)),
-    map.view(summary, members, stateBadge),
+      backupTile(status),
+      tile('Clusters', h('a', { href: '#/fleet' }, summary.total.toLocaleString('en')), failed > 0 && failures, `${running.toLocaleString('en')} in progress`),
+      tile('Leader', leader?.name ?? 'None', `Term ${status.term}, log index ${status.applied.toLocaleString('en')}`)),
+    map.view(summary, members, state),
     h('div', { class: 'columns wide-first' },
       card('Members', `Cluster version ${status.cluster_version}`, table(members, (member) => member.member, [
         ['Name', (member) => h('b', {}, member.name)],
-        ['State', stateBadge],
+        ['State', state],
         ['Role', (member) => (member === leader ? 'Leader' : words(member.role))],
         ['Zone', (member) => member.zone || null],
         ['API address', (member) => h('code', {}, member.api_address)],

@@ -10,18 +10,19 @@ import { table } from './widgets.js';
 /**
  * @typedef {{action: string, nodegroup: string, old_name: string | null, new_name: string | null, flavor: string | null}} PlannedServer
  * @typedef {{operation: {roll: {batch: string[], waiting: string[]} | null} | null,
- *   plan: {servers: PlannedServer[], quota: Record<string, number | null>, api_pause: boolean} | null}} DryRun
+ *   plan: {servers: PlannedServer[], quota: Record<string, number | null>, api_pause: boolean} | null, differences?: string[]}} DryRun
  */
 
 /** @type {Record<string, string>} */
 const QUOTAS = { instances: 'servers', cores: 'cores', ram_mb: 'MB of RAM', volumes: 'volumes', gigabytes: 'GB of volumes', floating_ips: 'floating IPs' };
 
 /**
- * Returns nothing if no server is known to be affected.
+ * Returns nothing if no server and no record is known to be affected.
  * @param {DryRun} dryRun
  * @returns {Node[]}
  */
-function describe({ operation, plan }) {
+function describe({ operation, plan, differences }) {
+  if (differences) return differences.map((difference) => h('p', {}, difference));
   if (!plan) {
     const nodes = [...(operation?.roll?.batch ?? []), ...(operation?.roll?.waiting ?? [])];
     return nodes.length === 0 ? [] : [h('p', {}, 'These nodes are replaced or removed: ', h('code', {}, nodes.join(', ')))];

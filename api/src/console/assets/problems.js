@@ -1,26 +1,22 @@
 // The problems of clusters, containers and workloads, with their remedies. A user's first page begins with them.
 
-import { Reader } from './api.js';
+import { Reader, loadOutlines } from './api.js';
 import { clusterOf } from './classic.js';
 import { containerHref, stateBadge } from './containers.js';
 import { h } from './dom.js';
-import { count, errorText } from './format.js';
+import { count, errorText, sentence } from './format.js';
 import { keepFresh } from './live.js';
 import { badge, card, clusterHref, problemText, statusBadge } from './widgets.js';
 import { WORKLOAD_KINDS, workloadBadge } from './workloads.js';
 
-/** @import { Cluster, Problem, Session } from './api.js' */
-/** @typedef {{href: string, state: Node, problem?: Problem | null}} Judgement */
+/** @import { Cluster, Outline, Problem, Session } from './api.js' */
+/** @typedef {{href: string, state: Node, problem?: Problem | null, cluster?: string}} Judgement */
 /** @typedef {Judgement & {uuid: string, kind: string, name: string, problem: Problem}} Finding */
 
 const ROWS_MAX = 50;
+const OUTLINES_MAX = 100;
 const UNFOLDED_MAX = 5;
 const CAUSES_MAX = 5;
-
-/** @param {string} text */
-function sentence(text) {
-  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
-}
 
 /**
  * Words each case that the API's filter `problem` selects.
@@ -44,6 +40,35 @@ export function clusterProblem({ status, status_reason, health_status, findings 
   return { cause: lines.join('\n') || 'It was reported as unhealthy without a reason.', remedy: sentence(remedy) };
 }
 
+/**
+ * @param {Cluster} cluster
+ * @param {string} code
+ */
+export function findingOf({ findings }, code) {
+  return findings?.find((finding) => finding.code === code);
+}
+
+/**
+ * Tells that something fails inside a cluster, which may be healthy itself.
+ * @param {Cluster} cluster
+ * @param {Outline} [outline]
+ */
+export function failingBadge(cluster, outline) {
+  if (outline?.failing_containers) return badge('bad', `${count(outline.failing_containers, 'container')} failing`);
+  if (findingOf(cluster, 'workloads-failing')) return badge('bad', 'Workloads failing');
+  return Boolean(outline?.failing_workloads) && badge('bad', `${count(outline?.failing_workloads ?? 0, 'workload')} failing`);
+}
+
+/**
+ * @param {Cluster} cluster
+ * @returns {Judgement}
+ */
+function judgeWorkloads(cluster) {
+  const finding = findingOf(cluster, 'workloads-failing');
+  const problem = finding && { cause: finding.cause, remedy: sentence(finding.remedy) };
+  return { href: clusterHref(cluster.uuid, 'workloads'), state: badge('bad', 'Workloads failing'), problem };
+}
+
 /** @param {Cluster} cluster */
 function conditionBadge({ status, health_status }) {
   if (status.endsWith('FAILED')) return statusBadge(status);
@@ -57,12 +82,12 @@ function conditionBadge({ status, health_status }) {
 async function load(signal) {
   // A reader of its own, because the page around it already has a notice about the quorum.
   const [reader, gaps] = [new Reader(signal), /** @type {string[]} */ ([])];
-  /** @type {(path: string, kind: string, judge: (row: any) => Judgement) => Promise<Finding[]>} */
-  const read = async (path, kind, judge) => {
-    const subject = `${kind.toLowerCase()}s with a problem`;
+  /** @type {(path: string, kind: string, judge: (row: any) => Judgement, filter?: string, symptom?: string) => Promise<Finding[]>} */
+  const read = async (path, kind, judge, filter = 'problem=true', symptom = 'a problem') => {
+    const subject = `${kind.toLowerCase()}s with ${symptom}`;
     try {
       // A full page has `next` even if it is the last, so one more row is requested.
-      const response = await reader.get(`v1/${path}?problem=true&sort_dir=desc&limit=${ROWS_MAX + 1}`);
+      const response = await reader.get(`v1/${path}?${filter}&sort_dir=desc&limit=${ROWS_MAX + 1}`);
       /** @type {{uuid: string, name: string | null, problem?: Problem}[]} */
       const rows = response[path.replace('/detail', '')].slice(0, ROWS_MAX);
       if (response.next) gaps.push(`Only the newest ${rows.length} ${subject} are listed.`);
@@ -78,17 +103,24 @@ async function load(signal) {
   // Alone, so that only one of the browser's few connections waits for a lost quorum.
   const clusters = await read('clusters/detail', 'Cluster', (row) => ({ href: clusterHref(row.uuid), state: conditionBadge(row), problem: clusterProblem(row) }));
   const others = await Promise.all([
-    read('containers', 'Container', (row) => ({ href: containerHref(row.uuid), state: stateBadge(row) })),
-    ...WORKLOAD_KINDS.map(([path, kind]) => read(path, kind, (row) => ({ href: clusterHref(clusterOf(row)), state: workloadBadge(row) }))),
+    read('clusters/detail', 'Cluster', judgeWorkloads, 'finding=workloads-failing', 'failing workloads'),
+    read('containers', 'Container', (row) => ({ href: containerHref(row.uuid), state: stateBadge(row), cluster: clusterOf(row) })),
+    ...WORKLOAD_KINDS.map(([path, kind]) =>
+      read(path, kind, (row) => ({ href: clusterHref(clusterOf(row), 'workloads'), state: workloadBadge(row), cluster: clusterOf(row) }))),
   ]);
   if (reader.stale) gaps.push('Without a quorum, new problems are not recorded.');
-  return { findings: [...clusters, ...others.flat()], gaps: gaps.sort() };
+  const findings = [...clusters, ...others.flat()];
+  const homes = [...new Set(findings.flatMap(({ cluster }) => cluster ?? []))].slice(0, OUTLINES_MAX);
+  // A problem is worth showing without its cluster's name.
+  const outlines = await loadOutlines(reader, homes).catch(() => new Map());
+  return { findings: findings.map((finding) => ({ ...finding, cluster: outlines.get(finding.cluster ?? '')?.name })), gaps: gaps.sort() };
 }
 
 /** @param {Finding[]} findings */
 function findingList(findings) {
-  return h('ul', { class: 'findings' }, findings.map(({ uuid, href, kind, name, state, problem }) => h('li', { 'data-key': uuid },
-    h('div', { class: 'subject' }, h('span', { class: 'muted' }, kind), h('a', { class: 'name', href }, name), state),
+  return h('ul', { class: 'findings' }, findings.map(({ href, uuid, kind, name, cluster, state, problem }) => h('li', { 'data-key': href + uuid },
+    h('div', { class: 'subject' }, h('span', { class: 'muted' }, kind), h('a', { class: 'name', href }, name),
+      cluster && h('span', { class: 'muted name' }, `in ${cluster}`), state),
     problemText(problem))));
 }
 
@@ -106,7 +138,7 @@ function view({ findings, gaps }, session) {
     findings.length > 0 && findingList(findings.slice(0, UNFOLDED_MAX)),
     folded.length > 0 && h('details', { class: 'operation', 'data-key': 'more' }, h('summary', {}, `${folded.length} more`), findingList(folded)),
     gaps.length > 0 && h('div', { class: 'padded' }, h('p', { class: 'notice warn', role: 'status' }, gaps.join(' '))),
-    session.all_projects && h('p', { class: 'none' }, 'Covers the clusters of all projects, and the containers and workloads of your own.'))];
+    session.all_projects && h('p', { class: 'none' }, 'Covers the clusters of all projects, and the containers of your own.'))];
 }
 
 /**

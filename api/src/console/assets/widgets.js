@@ -60,6 +60,17 @@ export function card(title, aside, ...content) {
 }
 
 /**
+ * One figure of a summary.
+ * @param {string} label
+ * @param {Child} value
+ * @param {...Child} remarks
+ */
+export function tile(label, value, ...remarks) {
+  return h('section', { class: 'card tile', 'aria-label': label, 'data-key': label },
+    h('h2', {}, label), h('strong', {}, value), h('div', { class: 'muted remarks' }, remarks));
+}
+
+/**
  * @template Row
  * @param {string} title
  * @param {Row[] | undefined} rows undefined if the policy hides them
@@ -151,9 +162,12 @@ export function relativeTime(time) {
   return h('time', { datetime: new Date(time).toISOString(), title: dateTime(time) }, ago(time));
 }
 
-/** @param {string} uuid */
-export function clusterHref(uuid) {
-  return `#/clusters/${encodeURIComponent(uuid)}`;
+/**
+ * @param {string} uuid
+ * @param {string} [tab]
+ */
+export function clusterHref(uuid, tab) {
+  return `#/clusters/${encodeURIComponent(uuid)}${tab ? `?tab=${tab}` : ''}`;
 }
 
 /**

@@ -51,7 +51,7 @@ function placement({ host, replicas, ip, ports }) {
 /** @param {Awaited<ReturnType<typeof loadWorkloads>>} lists */
 export function workloadCard(lists) {
   const rows = lists.flatMap((list) => list.rows).sort((a, b) => Number(!a.problem) - Number(!b.problem));
-  const remarks = [...lists.map((list) => list.remark), 'Only workloads that were created through Jeroboam’s API appear here.'];
+  const remarks = [...lists.map((list) => list.remark), 'This list has only the workloads that were created through Jeroboam’s API.'];
   return card('Workloads', null,
     rows.length > 0 && table(rows, (row) => row.uuid, [
       ['Name', (row) => h('span', { class: 'name' }, row.name)],
