@@ -170,9 +170,11 @@ def deploy_database(cluster: Cluster) -> str:
     cluster.apply(
         lived_in.manifest("v1", "PersistentVolume", "data", spec=source),
         lived_in.manifest("v1", "PersistentVolumeClaim", "data", spec=claim),
-        lived_in.deployment("db", **spec),
     )
     attach(cluster, volume)
+    # A scheduler that misses the claim's binding looks at the pod again only after five minutes.
+    eventually("the claim", lambda: cluster.get("pvc", "data")["status"]["phase"] == "Bound")
+    cluster.apply(lived_in.deployment("db", **spec))
     eventually("the database", lambda: database_log(cluster))
     return str(volume)
 

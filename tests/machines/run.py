@@ -23,6 +23,7 @@ import hand_built
 import hardware
 import lifecycle
 import maintenance
+import manual
 import members as conductors
 import minors
 import node_checks
@@ -65,6 +66,7 @@ GROUPS = {
     "hardware": hardware.STEPS,
     "node_checks": node_checks.STEPS,
     "lifecycle": lifecycle.STEPS,
+    "manual": manual.STEPS,
     "small_addons": small_addons.STEPS,
     "minors": minors.STEPS,
     "tenant": tenant.STEPS,
