@@ -48,10 +48,14 @@ fn planned_groups(cluster: &Entry) -> Result<Vec<Document<NodeGroup>>, Error> {
     decode(json!([masters, workers]))
 }
 
+/// The API's spellings of a label that is on.
+const TRUE_WORDS: [&str; 6] = ["true", "yes", "on", "y", "t", "1"];
+
 /// Whether the cluster autoscaler sets this group's size.
 pub(super) fn is_autoscaled(cluster: &Value, group: &NodeGroup) -> bool {
     let label = cluster["labels"]["auto_scaling_enabled"].as_str().unwrap_or_default();
-    label.eq_ignore_ascii_case("true") && group.max_node_count.is_some_and(|max| max > 0)
+    let is_on = TRUE_WORDS.iter().any(|word| label.eq_ignore_ascii_case(word));
+    is_on && group.max_node_count.is_some_and(|max| max > 0)
 }
 
 /// Returns the fields that a new group inherits, and the present values of those that are not the file's.
@@ -209,5 +213,14 @@ impl Pass<'_> {
             self.submit(cluster, &patch(&path, &changes)?)?;
         }
         Ok(())
+    }
+}
+
+#[test]
+fn the_autoscaler_is_on_in_every_spelling() {
+    let group = json!({"uuid": "a", "name": "a", "is_default": false, "max_node_count": 5});
+    let group: NodeGroup = decode(group).unwrap();
+    for (label, expected) in [("True", true), ("yes", true), ("1", true), ("off", false), ("", false)] {
+        assert_eq!(is_autoscaled(&json!({"labels": {"auto_scaling_enabled": label}}), &group), expected, "{label}");
     }
 }
