@@ -48,7 +48,7 @@ pub(super) async fn review(
         // One without a claim would not follow that rotation.
         if state.is_permanent(slot) && slot.claim.is_some() && owned.has_unknown_keys(slot).await {
             return Err(Error::Refused(format!(
-                "cannot give up {}: it has newer keys than the records, and its successor might not read the \
+                "cannot delete the server of {}: it has newer keys than the records, and its successor might not read the \
                  Secrets; rotate the CA again first",
                 slot.name()
             )));
@@ -107,8 +107,8 @@ async fn ask(
     };
     match owned.reconciler().review(retirement, &state.ledger).await {
         Ok(clearance) => Ok(clearance),
-        Err(Objection::Transient(reason)) => Err(not_yet(format!("cannot give up {names} yet: {reason}"))),
-        Err(Objection::Final(reason)) => Err(Error::Refused(format!("cannot give up {names}: {reason}"))),
+        Err(Objection::Transient(reason)) => Err(not_yet(format!("cannot delete the server of {names} yet: {reason}"))),
+        Err(Objection::Final(reason)) => Err(Error::Refused(format!("cannot delete the server of {names}: {reason}"))),
     }
 }
 
@@ -149,7 +149,7 @@ pub(super) async fn silent_host(owned: &OwnedCluster<'_>, slot: &Slot) -> Result
         nova::host_is_silent(&owned.session, server).await.map_err(failed("the master's console log"))?;
     Ok(is_silent.then(|| {
         Error::State(format!(
-            "cannot give up {}: the host of the server {server} does not respond, so its successor could not \
+            "cannot delete the server of {}: the host of the server {server} does not respond, so its successor could not \
              get etcd's volume safely; have an operator start that host, or evacuate it",
             slot.name()
         ))
