@@ -106,10 +106,11 @@ fn row(label: &Label) -> String {
     let default = label.default.map(|default| format!("; default `{default}`")).unwrap_or_default();
     let condition = label.condition.map(|(text, _)| format!("; {text}")).unwrap_or_default();
     let group = if label.is_per_group { " A node group can have its own." } else { "" };
-    let since = if label.since > 0 {
-        format!("; [from version {}](#newer-labels)", label.since)
-    } else {
-        String::new()
+    let since = match label.since {
+        0 => "",
+        16..=22 => "; [since 0.3.0](#newer-labels)",
+        23 => "; [since 0.4.0](#newer-labels)",
+        other => panic!("name the release of cluster version {other}"),
     };
     let otherwise = match (drivers, label.if_ignored) {
         (Drivers::All, _) | (_, IfIgnored::Warn) => "",
