@@ -1,0 +1,115 @@
+"""Runs the transcripts of the guides, which are their `console` blocks, as a tenant's shell.
+
+Each command must exit with 0, or with another status if it ends in `# refused`. The last line that its page shows must be in its output, apart
+from numbers and IDs. With JEROBOAM_PAGES=write, the pages get the real output instead. MANUAL_PAGES selects pages, such as `keys.md deletion.md`.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from cloud import MEMBERS, OPERATION_TIMEOUT_S, ROOT, WORK, Tenant, log
+
+GUIDES = ROOT / "docs/guide"
+BLOCK = re.compile(r"^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+UUID = re.compile(r"[0-9a-f]{8}-?(?:[0-9a-f]{4}-?){3}[0-9a-f]{12}")
+END_MARK = "end of a command, with the status"
+# A longer output is shown without its middle.
+SHOWN_FIRST, SHOWN_LAST = 6, 12
+HOME = WORK / "manual"
+demo, admin = Tenant("demo"), Tenant("admin")
+
+
+@dataclass
+class Command:
+    # The command line, and the lines of its here-document.
+    lines: list[str]
+    output: list[str] = field(default_factory=list)
+
+    def awaits_input(self) -> bool:
+        return self.lines[0].endswith("<<'END'") and self.lines[-1] != "END"
+
+
+def parse(block: str) -> list[Command]:
+    commands: list[Command] = []
+    for line in block.splitlines():
+        if commands and commands[-1].awaits_input():
+            commands[-1].lines.append(line)
+        elif line.startswith("$ "):
+            commands.append(Command([line.removeprefix("$ ")]))
+        else:
+            commands[-1].output.append(line)
+    return commands
+
+
+def execute(page: Path, commands: list[Command]) -> list[list[str]]:
+    """Runs the commands in one shell, which stops at the first unexpected status. Returns the lines of each one's output."""
+    script = ["set -o pipefail"]
+    for command in commands:
+        test = "!= 0" if command.lines[0].endswith("# refused") else "= 0"
+        script += [*command.lines, f'status=$?; echo "{END_MARK} $status"; [ "$status" {test} ] || exit 1']
+    directory = HOME / page.stem
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.mkdir(parents=True)
+    variables = {"OS_CLOUD": demo.name, "HOME": str(HOME), "PATH": f"{MEMBERS}:{os.environ['PATH']}"}
+    result = subprocess.run(
+        ["bash", "-c", "\n".join(script)],
+        cwd=directory,
+        env={name: value for name, value in os.environ.items() if name != "KUBECONFIG"} | variables,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=OPERATION_TIMEOUT_S,
+    )
+    outputs = re.split(f"{END_MARK} \\d+\n", result.stdout.replace(str(HOME), "~"))[:-1]
+    assert result.returncode == 0, f"{page.name}: {commands[max(len(outputs), 1) - 1].lines[0]}\n{result.stdout}"
+    return [[line.rstrip() for line in output.strip("\n").splitlines()] for output in outputs]
+
+
+def shape(line: str) -> str:
+    """Masks what differs between runs."""
+    return " ".join(re.sub(r"\d+", "0", UUID.sub("ID", line)).split())
+
+
+def shortened(lines: list[str]) -> list[str]:
+    return lines if len(lines) <= SHOWN_FIRST + SHOWN_LAST + 1 else [*lines[:SHOWN_FIRST], "…", *lines[-SHOWN_LAST:]]
+
+
+def follow(page: Path) -> None:
+    text = page.read_text()
+    blocks = [parse(block) for block in BLOCK.findall(text)]
+    commands = [command for block in blocks for command in block]
+    is_recording = os.environ.get("JEROBOAM_PAGES") == "write"
+    for command, output in zip(commands, execute(page, commands), strict=True):
+        if is_recording:
+            command.output = shortened(output)
+        shown = [shape(line) for line in command.output[-1:]]
+        assert set(shown) <= set(map(shape, output)) and bool(shown) == bool(output), f"{page.name}: {command.lines[0]} printed {output}"
+    if is_recording:
+        bodies = ("".join(f"$ {'\n'.join(command.lines + command.output)}\n" for command in block) for block in blocks)
+        page.write_text(BLOCK.sub(lambda _: f"```console\n{next(bodies)}```", text))
+    log(f"{page.name}: {len(commands)} commands")
+
+
+def pages() -> list[Path]:
+    """One page creates the cluster, and one deletes it. The quickstart needs Docker, and has a test of its own."""
+    first, last = GUIDES / "kubernetes.md", GUIDES / "deletion.md"
+    others = [page for page in sorted(GUIDES.glob("*.md")) if page not in (first, last, GUIDES / "quickstart.md")]
+    selected = os.environ.get("MANUAL_PAGES", "").split()
+    return [page for page in [first, *others, last] if BLOCK.search(page.read_text()) and (not selected or page.name in selected)]
+
+
+def transcripts() -> None:
+    if not admin.api.compute.find_flavor("node-large"):
+        admin.api.compute.create_flavor(name="node-large", ram=3072, vcpus=3, disk=10)
+    for version, image in (("v1.34.0", "kubernetes"), ("v1.34.3", "kubernetes-next")):
+        admin.template(f"kubernetes-{version}", image, "--public", "--labels", "etcd_volume_size=1")
+    for page in pages():
+        follow(page)
+
+
+STEPS = [transcripts]
