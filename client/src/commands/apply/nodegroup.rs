@@ -221,6 +221,10 @@ fn the_autoscaler_is_on_in_every_spelling() {
     let group = json!({"uuid": "a", "name": "a", "is_default": false, "max_node_count": 5});
     let group: NodeGroup = decode(group).unwrap();
     for (label, expected) in [("True", true), ("yes", true), ("1", true), ("off", false), ("", false)] {
-        assert_eq!(is_autoscaled(&json!({"labels": {"auto_scaling_enabled": label}}), &group), expected, "{label}");
+        assert_eq!(
+            is_autoscaled(&json!({"labels": {"auto_scaling_enabled": label}}), &group),
+            expected,
+            "{label}"
+        );
     }
 }

@@ -84,7 +84,10 @@ pub(super) fn refusal(names: &str, objection: &Objection) -> Error {
     match objection {
         Objection::TooFew => Error::Refused(format!("cannot remove {names}: no other master has booted")),
         // The conductor has just seen that the others suffice, so one has failed this moment.
-        _ => retirement::not_yet(format!("cannot delete the server of {names} yet: {}", master::describe(objection))),
+        _ => retirement::not_yet(format!(
+            "cannot delete the server of {names} yet: {}",
+            master::describe(objection)
+        )),
     }
 }
 

@@ -107,8 +107,12 @@ async fn ask(
     };
     match owned.reconciler().review(retirement, &state.ledger).await {
         Ok(clearance) => Ok(clearance),
-        Err(Objection::Transient(reason)) => Err(not_yet(format!("cannot delete the server of {names} yet: {reason}"))),
-        Err(Objection::Final(reason)) => Err(Error::Refused(format!("cannot delete the server of {names}: {reason}"))),
+        Err(Objection::Transient(reason)) => {
+            Err(not_yet(format!("cannot delete the server of {names} yet: {reason}")))
+        }
+        Err(Objection::Final(reason)) => {
+            Err(Error::Refused(format!("cannot delete the server of {names}: {reason}")))
+        }
     }
 }
 

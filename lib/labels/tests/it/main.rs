@@ -109,9 +109,9 @@ fn row(label: &Label) -> String {
     let since = match label.since {
         0 => "",
         16..=22 => "; [since 0.3.0](#newer-labels)",
-        23 => "; [since 0.4.0](#newer-labels)",
-        other => panic!("name the release of cluster version {other}"),
+        _ => "; [since 0.4.0](#newer-labels)",
     };
+    assert!(label.since <= 23, "name the release of cluster version {}", label.since);
     let otherwise = match (drivers, label.if_ignored) {
         (Drivers::All, _) | (_, IfIgnored::Warn) => "",
         (_, IfIgnored::Refuse) => "; otherwise refused",
