@@ -108,8 +108,10 @@ def no_host() -> None:
 
 
 def retired_flavor() -> None:
-    """One stack cannot be updated without the flavor, so the request is refused with a command that works. Without Heat, only new
-    nodes of that group need it."""
+    """A group's flavor is deleted. `heat` refuses a resize with a command that works, and `openstack` carries it out.
+
+    One stack cannot be updated without the flavor. Without Heat, only new nodes of that group need it.
+    """
     admin.api.compute.delete_flavor(admin.api.compute.find_flavor("gpu"))
     uuid = fragile.show()["uuid"]
     if HEAT:
@@ -121,7 +123,7 @@ def retired_flavor() -> None:
 
 
 def dead_worker() -> None:
-    """A worker with a volume dies with its hypervisor, and the cloud controller deletes its Node."""
+    """A worker with a volume dies with its hypervisor, and its Node is deleted as by the cloud controller. Healing replaces it."""
     ((name, server),) = fragile.servers("minion").items()
     with dead_hypervisor(server) as service:
         mark_down(service)
@@ -167,6 +169,7 @@ def aging_template(name: str, image: str, *labels: str) -> str:
 
 
 def create_aging() -> None:
+    """Creates a cluster of three masters on Kubernetes 1.33."""
     options = ("--master-count", "3", "--node-count", "1", "--labels", "kube_tag=v1.33.4", "--merge-labels")
     aging.create(aging_template("aging-v1", "kubernetes-previous"), *options)
     aging.configure()
@@ -224,6 +227,7 @@ def minor_upgrade() -> None:
 
 
 def delete_aging() -> None:
+    """Deletes that cluster."""
     aging.delete()
 
 

@@ -273,7 +273,7 @@ def prepare(subject: Subject) -> None:
 
 
 def manage(subject: Subject) -> None:
-    """The cluster keeps its identity, and nothing restarts."""
+    """The cluster keeps its identity and its logins, and nothing restarts. Neither Magnum nor Jeroboam accepts a deletion."""
     old, new, tenant = subject.old, subject.new, subject.tenant
     shown, before, resources = old.show(), subject.identities(), tenant.resources()
     ranges = subject.allowed_ranges()
@@ -301,7 +301,7 @@ def manage(subject: Subject) -> None:
 
 
 def second_writer(subject: Subject) -> None:
-    """The members hold the cluster again when Cluster API resumes."""
+    """The members freeze the cluster when Cluster API is resumed by hand."""
     clusters = json.loads(management("get", "clusters.cluster.x-k8s.io", "-A", "-o", "json"))["items"]
     metadata = next(found["metadata"] for found in clusters if found["metadata"]["name"] == subject.noted("name"))
     patch, (master,) = '{"spec": {"paused": false}}', subject.masters()
@@ -356,7 +356,7 @@ def go_back(subject: Subject) -> None:
 
 
 def commit(subject: Subject) -> None:
-    """The old controllers keep running, and delete nothing."""
+    """The old controllers keep running, and delete neither the Service's load balancer nor the claim's volume."""
     before, resources = subject.identities(), subject.tenant.resources()
     if subject.old is magnum.chart:
         clusters = json.loads(management("get", "openstackclusters", "-A", "-o", "json"))["items"]

@@ -76,7 +76,10 @@ def own_projects() -> Iterator[None]:
 
 @own_projects()
 def tempest() -> None:
-    """The plugin expects exactly one conductor, and DevStack's kubectl. Without that program, it silently skips its check of the pods."""
+    """Runs Magnum's tempest plugin.
+
+    The plugin expects exactly one conductor, and DevStack's kubectl. Without that program, it silently skips its check of the pods.
+    """
     directory, config, setting = empty_directory("tempest"), MEMBERS / "jeroboam.toml", "api.one_service = true\n"
     if setting not in config.read_text():
         config.write_text(setting + config.read_text())
@@ -91,7 +94,10 @@ def tempest() -> None:
 
 
 def horizon() -> None:
-    """The script takes the project's subnet `horizon` as a fixed one. Servers that boot there need a router."""
+    """Runs the checks of Horizon's Magnum panels.
+
+    The script takes the project's subnet `horizon` as a fixed one. Servers that boot there need a router.
+    """
     directory, neutron = empty_directory("horizon"), other.api.network
     network = neutron.create_network(name="horizon")
     subnet = neutron.create_subnet(name="horizon", network_id=network.id, ip_version=4, cidr="10.9.0.0/24")
@@ -122,7 +128,10 @@ def rally_files() -> Json:
 
 @own_projects()
 def rally() -> None:
-    """Rally's own bugs fail two workloads, for which it exits with 2. So its report is checked."""
+    """Runs Rally's workloads for Magnum.
+
+    Rally's own bugs fail two workloads, for which it exits with 2. So its report is checked.
+    """
     directory = empty_directory("rally")
     for name, content in rally_files().items():
         (directory / name).write_text(json.dumps(content))

@@ -49,7 +49,10 @@ def forwarded_url() -> str:
 
 
 def create() -> None:
-    """The setup finds the members running, and so publishes its template at once."""
+    """Runs `jeroboam setup` with the newest hand-built version, and creates the cluster from its template.
+
+    The setup finds the members running, and so publishes its template at once.
+    """
     image, certificate = f"kubernetes-{hand_built.versions()[-1]}", str(MEMBERS / "api.crt")
     options = ["--dir", str(WORK / "site"), "--members", OUTSIDE, "--api-url", forwarded_url(), "--user", "e2e", "--yes"]
     options += ["--tls-certificate", certificate, "--tls-key", f"{certificate}.key", "--tls-ca", certificate]
@@ -142,18 +145,22 @@ def run_pending(labels: str, is_serial: bool) -> None:
 
 
 def parallel() -> None:
+    """Runs the conformance tests without `[Serial]` in 8 processes, or in TEST_CLOUD_E2E_PROCESSES."""
     run_pending(CONFORMANCE, is_serial=False)
 
 
 def serial() -> None:
+    """Runs the conformance tests with `[Serial]`, one at a time."""
     run_pending(CONFORMANCE, is_serial=True)
 
 
 def policies() -> None:
+    """Runs the NetworkPolicy tests, except those of SCTP, which the test cloud's kernel lacks."""
     run_pending(POLICIES, is_serial=False)
 
 
 def counts() -> None:
+    """Prints each failed attempt and the counts. Exactly the tests in CANNOT_PASS must have failed, each with its known error."""
     for labels in TOTALS:
         assert_count(labels)
 
@@ -175,10 +182,12 @@ def assert_count(labels: str) -> None:
 
 
 def kube_bench() -> None:
+    """Runs kube-bench on a master and a worker. docs/operating/cis-benchmark.md must list exactly the failed checks."""
     benchmark.check(cluster)
 
 
 def delete() -> None:
+    """Deletes the cluster."""
     cluster.delete()
 
 

@@ -176,6 +176,7 @@ def follow_tenant(cloud: str) -> None:
 
 
 def tutorial() -> None:
+    """The tutorial's text leads to a cluster with two ready nodes, which `openstack coe` lists too."""
     follow_operator()
     follow_tenant("demo")
     listed = shell("openstack coe cluster list", "demo", OS_CACERT="site/api-ca.pem")
@@ -206,7 +207,7 @@ def whole_cloud() -> None:
 
 
 def faults() -> None:
-    """The trial names each fault with its fix within two minutes, and leaves nothing."""
+    """The trial names a missing role, an unreachable `api_url` and a wrong CA within two minutes each, and leaves nothing."""
     identity, service = admin.api.identity, admin.api.identity.find_project("service").id
 
     def resources() -> set[str]:

@@ -65,13 +65,14 @@ def assert_ipv6() -> None:
 
 
 def create_mixed() -> None:
-    """The master has the version of the virtual machine's image."""
+    """Creates a cluster whose master has the version of the virtual machine's image."""
     image = f"kubernetes-{hand_built.versions()[-1]}" if hand_built.versions() else "kubernetes"
     mixed.create(demo.template("mixed", image, "--labels", "dual_stack=true"), "--node-count", "0")
     mixed.configure()
 
 
 def virtual_joins() -> None:
+    """A worker on a virtual machine joins through a config drive, with cgroups version 2."""
     options = ["--image", "kubernetes-disk", "--flavor", "virtual", "--labels", "availability_zone=virtual,config_drive=true"]
     with boot_timeout(EMULATED_TIMEOUT_S):
         mixed.change("nodegroup", "create", "mixed", "virtual", "--node-count", "1", "--merge-labels", *options)
@@ -84,6 +85,7 @@ def virtual_joins() -> None:
 
 
 def virtual_serves() -> None:
+    """Its pod responds to one on the master over IPv4 and IPv6."""
     files = "mkdir /www; cat /proc/sys/kernel/random/boot_id >/www/index.html; head -c 100000 /dev/zero >/www/large"
     server = pod("server", virtual_node()["metadata"]["name"], f"{files}; exec httpd -f -p 80 -h /www")
     server["spec"]["volumes"] = [{"name": "cloud", "hostPath": {"path": "/var/lib/cloud"}}]
@@ -102,6 +104,7 @@ def virtual_serves() -> None:
 
 
 def virtual_reboots() -> None:
+    """After a reboot it is the same Node, and its pod responds again."""
     before = virtual_node()
 
     def is_back() -> bool:
@@ -117,16 +120,18 @@ def virtual_reboots() -> None:
 
 
 def delete_mixed() -> None:
+    """Deletes that cluster."""
     mixed.delete()
 
 
 def create_racked() -> None:
+    """Creates a cluster without workers on the provider network."""
     template = demo.template("racked", "kubernetes", "--fixed-network", "provider", "--floating-ip-disabled")
     racked.create(template, "--node-count", "0")
 
 
 def metal_deploys() -> None:
-    """Fake hardware does not boot, so the group must fail because its node is silent."""
+    """Ironic deploys a worker. Fake hardware does not boot, so the group must fail because its node is silent."""
     options = ["--node-count", "1", "--flavor", "metal", "--merge-labels", "--labels", "worker_server_type=bm"]
     with boot_timeout(60):
         reason = racked.change("nodegroup", "create", "racked", "metal", *options, status="UPDATE_FAILED")["status_reason"]
@@ -140,6 +145,7 @@ def metal_deploys() -> None:
 
 
 def metal_is_released() -> None:
+    """Deleting the group frees the machine and its port."""
     ironic = admin.api.baremetal
     (port,) = ironic.list_node_vifs("metal")
     racked.change("nodegroup", "delete", "racked", "metal")
@@ -150,6 +156,7 @@ def metal_is_released() -> None:
 
 
 def delete_racked() -> None:
+    """Deletes that cluster."""
     racked.delete()
 
 

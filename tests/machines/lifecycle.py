@@ -47,6 +47,7 @@ def time_creation() -> None:
 
 
 def create_office() -> None:
+    """Creates a lived-in cluster with three masters and two groups of workers."""
     office.create(office_template("kubernetes"), "--master-count", "3", "--node-count", "1")
     office.change("nodegroup", "create", office.name, "batch", "--node-count", "1")
     office.configure()
@@ -122,6 +123,7 @@ def full_quota() -> Iterator[None]:
 
 
 def upgrade_at_full_quota() -> None:
+    """One request upgrades the masters and both groups without spare quota, while a Service responds."""
     request = {"cluster_template": office_template("kubernetes-next"), "all_nodegroups": True}
     with full_quota(), Availability(office), as_planned(office, "POST", "/actions/upgrade", request) as plan:
         demo.magnum("POST", f"/clusters/{office.name}/actions/upgrade", request)
@@ -209,7 +211,7 @@ def sleep_and_wake(cluster: Cluster) -> None:
 
 
 def rotate_three() -> None:
-    """A new master then joins the others."""
+    """All keys rotate: old kubeconfigs and tokens get 401, and no file of etcd names the old key. A new master then joins."""
     with Availability(office):
         keys.rotate(office)
     office.change("cluster", "resize", office.name, "3", "--nodegroup", "default-master", "--nodes-to-remove", "master-000001")
@@ -217,11 +219,15 @@ def rotate_three() -> None:
 
 
 def hibernate_three() -> None:
+    """Three masters hibernate without a server, and wake with the cluster's objects and a volume's data."""
     sleep_and_wake(office)
 
 
 def delete_office() -> None:
-    """The plan names every resource of the ledger. The volume is marked as Cinder CSI would mark it."""
+    """Deletes that cluster with its persistent volume.
+
+    The plan names every resource of the ledger. The volume is marked as Cinder CSI would mark it.
+    """
     volume = demo.api.block_storage.find_volume("office-data")
     demo.api.block_storage.set_volume_metadata(volume, **{"cinder.csi.openstack.org/cluster": office.show()["uuid"]})
     office.change("cluster", "update", office.name, "replace", "labels/deletion_protection=false")
@@ -237,6 +243,7 @@ def delete_office() -> None:
 
 
 def create_studio() -> None:
+    """Creates a lived-in cluster with a single master, which has a volume for etcd."""
     studio.create(demo.template("studio", "kubernetes", "--labels", f"{lived_in.LABELS},etcd_volume_size=1"), "--node-count", "1")
     studio.configure()
     lived_in.deploy(studio)
@@ -244,10 +251,12 @@ def create_studio() -> None:
 
 
 def rotate_one() -> None:
+    """All keys of that cluster rotate, and a snapshot from before then restores with its Secrets."""
     keys.restore_earlier(studio, keys.rotate(studio))
 
 
 def hibernate_one() -> None:
+    """The single master hibernates, and wakes with the cluster's objects and a volume's data."""
     sleep_and_wake(studio)
 
 
@@ -261,7 +270,10 @@ def follow_schedule() -> None:
 
 
 def expire_asleep() -> None:
-    """The members create the CA with a clock that is almost five years behind. It expires in the sleep, with all that it has signed."""
+    """A cluster wakes with its data although its CA has expired meanwhile, and a rotation then makes it healthy.
+
+    The members create the CA with a clock that is almost five years behind. It expires in the sleep, with all that it has signed.
+    """
     cluster, lifetime_s = Cluster(demo, "expired"), 240
     template = demo.template("expired", "kubernetes")
     with members.clock_behind(5 * 365 * 86400 - lifetime_s):

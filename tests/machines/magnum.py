@@ -174,6 +174,7 @@ def add_worker(cluster: MagnumCluster) -> None:
 
 
 def resize_chart() -> None:
+    """The cluster is adoptable, except while Cluster API adds a worker. Magnum's own resize then replaces no node."""
     add_worker(chart)
 
 
@@ -188,6 +189,7 @@ def stopped_server() -> None:
 
 
 def delete_chart() -> None:
+    """Magnum's deletion of that cluster leaves nothing."""
     chart.remove()
     assert not demo.resources(), demo.resources()
 
@@ -266,15 +268,18 @@ def create_topology() -> None:
 
 
 def inspect_topology() -> None:
+    """That cluster is adoptable."""
     wait_until_adoptable(topology, "topology")
 
 
 def delete_topology() -> None:
+    """Magnum's deletion of that cluster leaves nothing."""
     topology.remove()
     assert not other.resources(), other.resources()
 
 
 def create_older_chart() -> None:
+    """The older magnum-capi-helm creates an adoptable cluster, with no CSI and with our pod network."""
     keep_adapting(demo, drop_cloud_provider)
     older_chart.set_chart_values(is_plain=True)
     older_chart.begin("k8s_capi_helm_v1", {})
@@ -284,11 +289,13 @@ def create_older_chart() -> None:
 
 
 def delete_older_chart() -> None:
+    """Magnum's deletion of that cluster leaves nothing."""
     older_chart.remove()
     assert not demo.resources(), demo.resources()
 
 
 def create_older_topology() -> None:
+    """The older magnum-cluster-api creates an adoptable cluster, with no CSI and with our pod network."""
     keep_adapting(other, drop_cloud_provider)
     # This release knows the add-ons' versions only up to Kubernetes 1.31, and Cluster API 1.13 refuses its empty zone.
     labels = {"cloud_provider_tag": "v1.31.1", "availability_zone": "nova", "control_plane_availability_zones": "nova"}
@@ -297,6 +304,7 @@ def create_older_topology() -> None:
 
 
 def delete_older_topology() -> None:
+    """Magnum's deletion of that cluster leaves nothing."""
     older_topology.remove()
     assert not other.resources(), other.resources()
 

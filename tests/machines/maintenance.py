@@ -50,6 +50,7 @@ def take_snapshot(cluster: Cluster) -> str:
 
 
 def create_lasting() -> None:
+    """Creates a cluster with a load balancer, OIDC logins and a schedule for snapshots."""
     services.start_provider()
     if not admin.api.compute.find_flavor("node-large"):
         admin.api.compute.create_flavor(name="node-large", ram=3072, vcpus=3, disk=10)
@@ -61,6 +62,7 @@ def create_lasting() -> None:
 
 
 def new_flavor() -> None:
+    """A new flavor replaces the workers exactly as the plan says, while a Service responds."""
     patch = [{"op": "replace", "path": "/flavor_id", "value": "node-large"}]
     with Availability(lasting), as_planned(lasting, "PATCH", "", patch) as plan:
         assert lasting.change("cluster", "update", "lasting", "replace", "flavor_id=node-large")["flavor_id"] == "node-large"
@@ -69,6 +71,7 @@ def new_flavor() -> None:
 
 
 def new_node_label() -> None:
+    """A node label reaches the workers, and no server is replaced."""
     patch = [{"op": "add", "path": "/node_labels/tier", "value": "web"}]
     with Availability(lasting), as_planned(lasting, "PATCH", "/nodegroups/default-worker", patch) as plan:
         lasting.change("nodegroup", "update", "lasting", "default-worker", "add", "node_labels/tier=web")
@@ -101,6 +104,7 @@ def resize_masters(count: int) -> None:
 
 
 def three_masters() -> None:
+    """One master becomes three after a snapshot, as the plan says and while a Service responds."""
     resize_masters(3)
 
 
@@ -119,7 +123,7 @@ def broken_change() -> None:
 
 
 def restore() -> None:
-    """All masters are lost, after a snapshot and the addition of a worker that it does not know."""
+    """All masters are deleted, and restored from a snapshot that does not know the newest worker."""
     deployment, address = lasting.get("deployment", "web")["metadata"]["uid"], lasting.show()["api_address"]
     snapshot = take_snapshot(lasting)
     assert any(snapshot in name for name in services.stored_objects(lasting.show()["uuid"]))
@@ -140,6 +144,7 @@ def restore() -> None:
 
 
 def one_master() -> None:
+    """Three masters become one after a snapshot, as the plan says and while a Service responds."""
     resize_masters(1)
 
 
@@ -153,6 +158,7 @@ def kubectl_as(kubeconfig: Json, variables: dict[str, str], *arguments: str) -> 
 
 @Availability(lasting)
 def oidc_login() -> None:
+    """A user logs in through the OIDC provider Glewlwyd, and has only the rights of a role binding."""
     kubeconfig = demo.magnum("GET", "/clusters/lasting/kubeconfig?role=viewer")
     kubeconfig["users"][0]["user"] = {"token": services.id_token()}
     assert f"{services.USER}@example.org" in kubectl_as(kubeconfig, {}, "auth", "whoami").stdout
@@ -215,7 +221,7 @@ def restore_from(cluster: Cluster, snapshot: str) -> None:
 
 
 def restore_only_master() -> None:
-    """Without a load balancer and a volume, the new master has the address of the lost one."""
+    """A single master is restored. Without a load balancer and a volume, the new master has the address of the lost one."""
     small.create(demo.template("small", "kubernetes"), "--node-count", "1")
     small.configure()
     small.kubectl("create", "configmap", "earlier")
@@ -232,6 +238,7 @@ def private_template(name: str, image: str) -> str:
 
 
 def create_private() -> None:
+    """A cluster to which the members have no route is created, and restored from a snapshot."""
     before = {ip.id for ip in demo.api.network.ips()}
     host = private.create(private_template("private-v1", "kubernetes"), "--node-count", "2")["api_address"].split("/")[-1].split(":")[0]
     assert {ip.id for ip in demo.api.network.ips()} <= before and not services.listens(host, 6443), "the members have no route"

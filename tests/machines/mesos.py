@@ -108,6 +108,7 @@ def assert_controller_answers() -> None:
 
 
 def create() -> None:
+    """A cluster of the driver `heat` gets two agents, and is healthy."""
     WORK.mkdir(parents=True, exist_ok=True)
     INVENTORY.write_text(json.dumps(sorted(demo.resources())))
     labels = "auto_healing_enabled=true,auto_healing_after=60"
@@ -117,7 +118,7 @@ def create() -> None:
 
 
 def contract() -> None:
-    """The Rust tests that otherwise run on the mock. They need Marathon to themselves."""
+    """The tests of drivers/tests/it/mesos/*_contract.rs pass on its Marathon as on the mock. They need Marathon to themselves."""
     tests = ["mesos::api_contract::real", "mesos::engine_contract::real", "mesos::engine_contract::a_pod_whose_probe_fails"]
     cargo = [os.environ["XTASK"], "cargo", "test", "--offline", "--workspace", "--test", "drivers-it", "--", "--test-threads=1"]
     output = run("env", f"JEROBOAM_TEST_MARATHON={cluster.show()['api_address']}", *cargo, *tests, cwd=ROOT, timeout_s=3600)
@@ -127,6 +128,7 @@ def contract() -> None:
 
 
 def workloads() -> None:
+    """A container and a replication controller respond from outside the cluster."""
     run_container(cluster, "site", SERVER.format("site"), ports=[{"container_port": 80}])
     assert_container_answers("site")
     web = {"name": "web", "image": IMAGE, "command": ["sh", "-c", SERVER.format("replica")], "ports": [{"containerPort": 80}]}
@@ -188,6 +190,7 @@ def reboot() -> None:
 
 
 def resize() -> None:
+    """The cluster grows by an agent, and shrinks again."""
     cluster.change("cluster", "resize", cluster.name, "3")
     assert len(agents()) == 3
     cluster.change("cluster", "resize", cluster.name, "2", "--nodes-to-remove", servers("minion")["minion-000002"].id)
@@ -197,7 +200,7 @@ def resize() -> None:
 
 
 def heal() -> None:
-    """An agent dies while its server stays active. Its container runs elsewhere only on request."""
+    """An agent dies while its server stays active, and is replaced. Its container runs elsewhere only on request."""
     (task,) = marathon(f"/v2/apps?id={container('site')['uuid']}&embed=apps.tasks")["apps"][0]["tasks"]
     (broken,) = [name for name, agent in agents().items() if agent["hostname"] == task["host"]]
     machines("exec", servers("minion")[broken].id, "systemctl", "stop", "jeroboam-mesos")
@@ -218,6 +221,7 @@ def heal() -> None:
 
 
 def delete() -> None:
+    """The deletion leaves nothing."""
     cluster.delete()
     left = demo.resources() - set(json.loads(INVENTORY.read_text()))
     assert not left, sorted(left)

@@ -86,6 +86,7 @@ def assert_policy() -> None:
 
 
 def create_minors() -> None:
+    """Creates the cluster on the oldest hand-built version."""
     cluster.create(template(hand_built.versions()[0]), "--master-count", "3", "--node-count", "2")
     cluster.configure()
     deploy_web(cluster)
@@ -101,7 +102,10 @@ def create_minors() -> None:
 
 
 def restore_minor() -> None:
-    """The snapshot has a webhook whose service is missing, for the objects that a master or the pod network writes."""
+    """The cluster is restored under a dead webhook, while a Service responds. It runs at each version.
+
+    The snapshot has a webhook whose service is missing, for the objects that a master or the pod network writes.
+    """
     resources = ["clusterroles", "clusterrolebindings", "roles", "rolebindings", "nodes", "pods"]
     cluster.apply(lived_in.webhook(cluster, "dead", resources, service="missing"))
     snapshot = take_snapshot(cluster)
@@ -113,6 +117,7 @@ def restore_minor() -> None:
 
 
 def check_minor() -> None:
+    """A NetworkPolicy, a Cinder volume and a load balancer work. It runs at each version."""
     cluster.wait_healthy(600)
     lived_in.assert_works(cluster)
     assert_policy()
@@ -122,6 +127,7 @@ def check_minor() -> None:
 
 
 def next_minor() -> None:
+    """The cluster is upgraded to the next version, while a Service responds."""
     versions = hand_built.versions()
     version = versions[versions.index(running_version()) + 1]
     with Availability(cluster):
@@ -134,6 +140,7 @@ def next_minor() -> None:
 
 
 def delete_minors() -> None:
+    """Deletes the claim's volume and the cluster."""
     cluster.kubectl("delete", "pvc", "data")
     eventually("the volume's deletion", lambda: not cluster.get("pv")["items"])
     cluster.delete()

@@ -76,7 +76,10 @@ def assert_kept(servers: dict[str, str], reason: str) -> None:
 
 
 def podless_upgrade() -> None:
-    """The first master's successor fails beside it."""
+    """An upgrade to an image whose nodes become ready but run no pod fails, and costs no working node.
+
+    The first master's successor fails beside it.
+    """
     before = guarded.servers()
     with Availability(guarded):
         shown = guarded.change("cluster", "upgrade", guarded.name, guarded_template("kubernetes-podless"), status="UPDATE_FAILED")
@@ -90,7 +93,10 @@ def set_contents(root: str) -> None:
 
 
 def podless_change() -> None:
-    """The first worker's successor joins and becomes ready, but no worker is drained."""
+    """A change of the workers' flavor fails with such an image, and costs no working node.
+
+    The first worker's successor joins and becomes ready, but no worker is drained.
+    """
     before = guarded.servers()
     flavor("node-other")
     set_contents("kubernetes-podless")
@@ -114,6 +120,7 @@ def podless_healing() -> None:
 
 
 def delete_guarded() -> None:
+    """Deletes that cluster and its image."""
     guarded.delete()
     demo.api.image.delete_image(demo.api.image.find_image("guarded"))
 
@@ -129,7 +136,10 @@ def cut_power(name: str, path: str) -> None:
 
 
 def interrupted_boots() -> None:
-    """The first master is reset within `kubeadm init`, the second after it has joined etcd, and a worker after it has registered."""
+    """Boots resume after a reset.
+
+    The first master is reset within `kubeadm init`, the second after it has joined etcd, and a worker after it has registered.
+    """
     template = demo.template("stumbling", "kubernetes-next", "--master-lb-enabled")
     demo.cli("coe", "cluster", "create", stumbling.name, "--cluster-template", template, "--master-count", "3", "--node-count", "1")
     resets = {
@@ -158,7 +168,7 @@ def assert_explained(label: str, *texts: str) -> str:
 
 
 def explained_failures() -> None:
-    """The status names the cause, and the logs need no SSH."""
+    """A failed boot shows its cause in the status, and its logs need no SSH."""
     assert "[ERROR ImagePull]" in assert_explained(f"container_infra_prefix={OUTSIDE}:1/none", "ImagePull", "connection refused")
     assert "kube-apiserver/" in assert_explained("kubeapi_options=--no-such-flag=1", "kube-apiserver exits", "unknown flag: --no-such-flag")
 

@@ -130,6 +130,7 @@ def tenant() -> None:
 
 
 def add_ons() -> None:
+    """A pod writes to a volume claim, and a Service's load balancer responds with that file."""
     serve_from_volume(f"first-{secrets.token_hex(2)}")
 
 
@@ -312,7 +313,10 @@ def late_domain() -> None:
 
 
 def new_binary() -> None:
-    """Gives the hosts and the operator's machine another build without a new package, and restarts the members."""
+    """Only when named: the members restart with another build.
+
+    Gives the hosts and the operator's machine another build without a new package, and restarts the members.
+    """
     run("strip", "--strip-debug", "-o", str(HOME / "new-binary"), os.environ["JEROBOAM_BINARY"])
     shell("install new-binary /usr/bin/jeroboam")
     for address in HOSTS:

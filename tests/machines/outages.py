@@ -96,6 +96,7 @@ def five_template(image: str) -> str:
 
 
 def create_five() -> None:
+    """Creates five masters in three zones."""
     options = ["--master-count", "5", "--node-count", "0", "--merge-labels", "--labels", f"availability_zones={' '.join(ZONES)}"]
     five.create(five_template("kubernetes"), *options)
     five.configure()
@@ -137,7 +138,7 @@ def master_dies_meanwhile() -> None:
 
 
 def shrink_five() -> None:
-    """The dead master is one of those that go."""
+    """The cluster shrinks to three masters, and the dead one is among those that go."""
     five.change("cluster", "resize", "five", "3", "--nodegroup", "default-master")
     five.wait_healthy()
     assert len(etcd_members(five)) == 3
@@ -185,6 +186,7 @@ def second_pool() -> None:
 
 
 def delete_five() -> None:
+    """Deletes that cluster."""
     five.delete()
 
 

@@ -148,6 +148,7 @@ def prepare() -> None:
 
 @step
 def create() -> None:
+    """Creates the cluster `web` with one master and two workers."""
     web.create(web_template("v1", "kubernetes", "v1.34.0"), "--node-count", "2")
 
 
@@ -163,7 +164,10 @@ def assert_spent_tokens(cluster: Cluster) -> None:
 
 @step
 def services() -> None:
-    """A Deployment is reached by its service name from another node, and the labels and the add-on have taken effect."""
+    """A Deployment is reached by its service name from another node. With `openstack`, user data has no key, and a used token fails.
+
+    A Deployment is reached by its service name from another node, and the labels and the add-on have taken effect.
+    """
     web.configure()
     nodes = web.nodes()
     assert list(nodes) == ["master-000000", "minion-000000", "minion-000001"], list(nodes)
@@ -256,7 +260,7 @@ def volume() -> None:
 
 @step
 def group() -> None:
-    """A further group, whose flavor has no disk."""
+    """A further group, whose flavor has no disk, boots from a volume."""
     labels = "boot_volume_size=5,server_group_policies=soft-anti-affinity"
     with Availability(web):
         web.change(
@@ -282,6 +286,7 @@ def resize() -> None:
 
 @step
 def autoscale() -> None:
+    """Replays the calls of the autoscaler's provider for Magnum, while a Service responds."""
     demo.cli("coe", "nodegroup", "update", "web", "default-worker", "replace", "/max_node_count=4")
     cloud_conf = machines("exec", web.servers()["master-000000"], "cat", "/etc/openstack/cloud.conf")
     with Availability(web):
@@ -304,6 +309,7 @@ def outage() -> None:
 
 @step
 def heal() -> None:
+    """A stopped worker is replaced, while a Service responds."""
     before = web.servers("minion")
     broken = min(before)
     with Availability(web):
@@ -316,7 +322,7 @@ def heal() -> None:
 
 @step
 def rotate() -> None:
-    """The old kubeconfig stops working, and no node is replaced."""
+    """After a CA rotation the old kubeconfig stops working, and no node is replaced."""
     before = web.servers()
     with Availability(web):
         web.change("ca", "rotate", "web")
@@ -356,7 +362,10 @@ def interrupted_rotation() -> None:
 
 @step
 def forgotten_rotation() -> None:
-    """The members are restored to before a rotation. They name the cause, and its remedy replaces no node."""
+    """Only when named, after `services` and with `openstack`: the remedy for a backup from before a CA rotation works.
+
+    The members are restored to before a rotation. They name the cause, and its remedy replaces no node.
+    """
     before, backup = web.servers(), conductors.back_up()
     web.change("ca", "rotate", "web")
     web.configure()
@@ -377,6 +386,7 @@ def forgotten_rotation() -> None:
 
 @step
 def upgrade() -> None:
+    """An upgrade to 1.34.3 replaces the workers, while a Service responds."""
     before = web.servers()
     with Availability(web):
         web.change("cluster", "upgrade", "web", web_template("v2", "kubernetes-next", "v1.34.3"))
@@ -420,7 +430,10 @@ def renew() -> None:
 
 @step
 def create_ha() -> None:
-    """With this timeout, the nodes log in to Keystone to signal Heat."""
+    """Creates the cluster `ha` of another tenant, with three masters behind a restricted load balancer.
+
+    With this timeout, the nodes log in to Keystone to signal Heat.
+    """
     ha.create(ha_template("ha-v1", "kubernetes"), "--master-count", "3", "--node-count", "1", "--timeout", "90")
 
 
@@ -451,6 +464,7 @@ def isolation() -> None:
 
 @step
 def delete_web() -> None:
+    """Deletes the cluster `web`."""
     web.delete()
 
 
@@ -483,6 +497,7 @@ def broken_upgrade() -> None:
 
 @step
 def delete_ha() -> None:
+    """Deletes the cluster `ha`."""
     ha.delete()
 
 
@@ -513,6 +528,7 @@ def host_programs() -> None:
 
 @step
 def released_stack() -> None:
+    """A stack that JEROBOAM_PREVIOUS has created takes the current Heat template without a change to its servers."""
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
@@ -523,6 +539,7 @@ for functions in [accidents.STEPS, maintenance.STEPS, addons.STEPS, sequences.ST
 
 @step
 def leftovers() -> None:
+    """The cloud has no resource or trustee that it lacked at `prepare`."""
     before = set(json.loads((WORK / "inventory.json").read_text()))
 
     def nothing_left() -> bool:

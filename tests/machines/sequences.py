@@ -48,7 +48,10 @@ def flavor(name: str, vcpus: int = 2, **extra_specs: str) -> str:
 
 
 def create_single() -> None:
-    """With JEROBOAM_RELEASED, that program creates the cluster and a snapshot in a new Raft group, which is then upgraded."""
+    """Creates a lived-in cluster with a single master.
+
+    With JEROBOAM_RELEASED, that program creates the cluster and a snapshot in a new Raft group, which is then upgraded.
+    """
     if not (released := os.environ.get("JEROBOAM_RELEASED")):
         create(single, 1)
         return
@@ -66,7 +69,10 @@ def create_single() -> None:
 
 
 def rotate_and_restore() -> None:
-    """Snapshot, rotation, restore. Each of the last two restarts all system pods, and the rotation replaces the front proxy's key."""
+    """The cluster works after a CA rotation, and after the restore of an earlier snapshot.
+
+    Snapshot, rotation, restore. Each of the last two restarts all system pods, and the rotation replaces the front proxy's key.
+    """
     released = single.directory / "snapshot"
     snapshot = released.read_text() if released.exists() else take_snapshot(single)
     released.unlink(missing_ok=True)
@@ -95,7 +101,10 @@ def upgrade_with_webhook() -> None:
 
 
 def restore_with_dead_webhook() -> None:
-    """The snapshot has a webhook whose service is missing. After the upgrade, etcd's own image has no program that restores."""
+    """A restore works under a dead webhook.
+
+    The snapshot has a webhook whose service is missing. After the upgrade, etcd's own image has no program that restores.
+    """
     resources = ["clusterroles", "clusterrolebindings", "roles", "rolebindings", "nodes"]
     single.apply(lived_in.webhook(single, "dead", resources, service="missing"))
     snapshot = take_snapshot(single)
@@ -134,6 +143,7 @@ def adopt_safe_defaults() -> None:
 
 
 def flavor_beyond_quota() -> None:
+    """A master's flavor beyond the quota is refused, and the single master is untouched."""
     before, path = nodes(single), f"/os-quota-sets/{demo.api.current_project_id}"
     cores = admin.api.compute.get(f"{path}/detail").json()["quota_set"]["cores"]
     admin.api.compute.put(path, json={"quota_set": {"cores": cores["in_use"] + 1}}, raise_exc=True)
@@ -148,6 +158,7 @@ def flavor_beyond_quota() -> None:
 
 
 def flavor_without_host() -> None:
+    """A master's flavor finds no host, so the single master returns with its earlier flavor and its data."""
     earlier, nowhere = single.show()["master_flavor_id"], flavor("node-nowhere", **{"resources:VGPU": "1"})
     shown = single.change("cluster", "update", "single", "replace", f"master_flavor_id={nowhere}", status="UPDATE_FAILED")
     assert "No valid host" in shown["status_reason"] and shown["master_flavor_id"] == earlier, shown
@@ -164,7 +175,7 @@ def invalid_option() -> None:
 
 
 def tolerant_pod() -> None:
-    """The pod returns to the node that is being drained."""
+    """A drain ends although a pod that tolerates everything returns to its node."""
     worker, count = min(single.nodes("minion")), single.show()["node_count"]
     single.change("cluster", "resize", "single", str(count + 1))
     single.apply(lived_in.deployment("pinned", tolerations=[{"operator": "Exists"}], nodeSelector={"kubernetes.io/hostname": worker}))
@@ -176,6 +187,7 @@ def tolerant_pod() -> None:
 
 
 def no_dns() -> None:
+    """A cluster without DNS is UNHEALTHY and names the cause, and no node is replaced."""
     before = nodes(single)
     single.kubectl("-n", "kube-system", "scale", "deployment", "coredns", "--replicas=0")
     try:
@@ -186,12 +198,15 @@ def no_dns() -> None:
 
 
 def credential_through_balancer() -> None:
-    """The load balancer adds an Idempotency-Key to this request."""
+    """A short-lived credential is issued, although the load balancer adds an Idempotency-Key to the request."""
     assert "BEGIN CERTIFICATE" in json.dumps(demo.magnum("POST", "/clusters/single/credentials", {"role": "viewer"}))
 
 
 def large_objects() -> None:
-    """Four objects of 0.9 MB with Jeroboam's labels would take 100 MiB if they were parsed whole."""
+    """The members' memory stays small with large objects in a cluster.
+
+    Four objects of 0.9 MB with Jeroboam's labels would take 100 MiB if they were parsed whole.
+    """
     for pid in members.pids():
         Path(f"/proc/{pid}/clear_refs").write_text("5")
     before, pod_template = members.peak_memory_mib(), lived_in.deployment("large")["spec"]["template"]
@@ -211,14 +226,17 @@ def draw(cluster: Cluster) -> None:
 
 
 def drawn_single() -> None:
+    """The single master's cluster works and has its data after each of TEST_CLOUD_DRAWS (20) actions, drawn from TEST_CLOUD_SEED."""
     draw(single)
 
 
 def delete_single() -> None:
+    """Deletes that cluster."""
     single.delete()
 
 
 def create_triple() -> None:
+    """Creates a private, lived-in cluster with three masters."""
     create(triple, 3)
 
 
@@ -235,6 +253,7 @@ def spread_masters() -> None:
 
 
 def without_octavia() -> None:
+    """The workers grow while Octavia is down."""
     count, pid_file = triple.show()["node_count"], WORK.parent / "openstack/run/log/octavia.pid"
     os.killpg(int(pid_file.read_text()), signal.SIGKILL)
     try:
@@ -251,6 +270,7 @@ def replace_master(name: str) -> None:
 
 
 def master_after_failed_upgrade() -> None:
+    """A master that is replaced after a half-finished upgrade is not downgraded."""
     triple.apply(lived_in.budget(0))
     shown = triple.change("cluster", "upgrade", "triple", template(triple, "kubernetes"), status="UPDATE_FAILED")
     assert "disruption budget" in shown["status_reason"], shown["status_reason"]
@@ -263,7 +283,7 @@ def master_after_failed_upgrade() -> None:
 
 
 def old_ledger() -> None:
-    """The members are restored from before the replacement of all masters."""
+    """The members are restored from before the replacement of all masters. The cluster is frozen until a resync."""
 
     def pool() -> set[str]:
         (balancer,) = [found for found in demo.api.load_balancer.load_balancers() if triple.show()["uuid"] in found.name]
@@ -299,10 +319,12 @@ def old_ledger() -> None:
 
 
 def drawn_triple() -> None:
+    """The cluster of three masters works and has its data after each drawn action."""
     draw(triple)
 
 
 def delete_triple() -> None:
+    """Deletes that cluster."""
     triple.delete()
 
 
@@ -325,7 +347,10 @@ def new_api_cidr() -> None:
 
 
 def expired_ca() -> None:
-    """The members create the CA with a clock that is almost five years behind, so it expires a few minutes after the nodes have booted."""
+    """An expired CA is rotated, and no node is replaced.
+
+    The members create the CA with a clock that is almost five years behind, so it expires a few minutes after the nodes have booted.
+    """
     cluster, lifetime_s = Cluster(demo, "expired"), 300
     name = demo.template("expired", "kubernetes")
     with members.clock_behind(5 * 365 * 86400 - lifetime_s):

@@ -11,6 +11,7 @@ cluster = Cluster(demo, "extras")
 
 
 def create_extras() -> None:
+    """Creates a cluster in which all three add-ons are healthy."""
     labels = "flannel_chart_enabled=true,metrics_server_enabled=true,keystone_auth_enabled=true"
     cluster.create(demo.template("extras", f"kubernetes-{hand_built.versions()[-1]}", "--labels", labels), "--node-count", "1")
     cluster.configure()
@@ -28,6 +29,8 @@ def flannel_routes() -> None:
 
 
 def node_metrics() -> None:
+    """`kubectl top` shows every node."""
+
     def measured() -> bool:
         return {line.split()[0] for line in cluster.kubectl("top", "nodes", "--no-headers").splitlines()} == cluster.nodes().keys()
 
@@ -46,6 +49,7 @@ def keystone_login() -> None:
 
 
 def delete_extras() -> None:
+    """Deletes that cluster."""
     cluster.delete()
 
 

@@ -68,12 +68,14 @@ def check_now(cluster: Cluster) -> None:
 
 
 def create_solo() -> None:
+    """Creates a cluster with a single master, which has a volume for etcd."""
     solo.create(demo.template("solo", "kubernetes", "--labels", "etcd_volume_size=1"), "--node-count", "1")
     solo.configure()
     solo.wait_healthy()
 
 
 def stopped_server() -> None:
+    """A stopped master is reported, and stays off until the tenant starts it."""
     server = master(solo)
     compute.stop_server(server)
     await_finding(solo, "server-stopped")
@@ -83,6 +85,7 @@ def stopped_server() -> None:
 
 
 def deleted_server() -> None:
+    """A deleted worker is reported, and can be replaced."""
     name, server = worker(solo)
     compute.delete_server(server)
     await_finding(solo, "server-deleted")
@@ -90,6 +93,7 @@ def deleted_server() -> None:
 
 
 def disabled_port() -> None:
+    """The master's disabled port is reported, until the tenant enables it."""
     port = port_of(master(solo))
     network.update_port(port, is_admin_state_up=False)
     await_finding(solo, "port-disabled")
@@ -98,6 +102,7 @@ def disabled_port() -> None:
 
 
 def port_without_groups() -> None:
+    """A worker's port gets its security groups back."""
     port = port_of(worker(solo)[1])
     groups = port.security_group_ids
     network.update_port(port.id, security_group_ids=[])
@@ -106,7 +111,10 @@ def port_without_groups() -> None:
 
 
 def deleted_port() -> None:
-    """Only an earlier Neutron lets members delete a server's port."""
+    """A worker's deleted port is reported, and the worker can be replaced.
+
+    Only an earlier Neutron lets members delete a server's port.
+    """
     name, server = worker(solo)
     Tenant("admin").api.network.delete_port(port_of(server))
     await_finding(solo, "port-deleted")
@@ -114,12 +122,14 @@ def deleted_port() -> None:
 
 
 def disassociated_address() -> None:
+    """The API's floating IP is associated again."""
     address = api_address(solo)
     network.update_ip(address.id, port_id=None)
     await_repair(solo, "the address", lambda: network.get_ip(address.id).port_id == address.port_id)
 
 
 def moved_address() -> None:
+    """A floating IP that the tenant has moved to another port is reported, and returns only once it is free."""
     address = api_address(solo)
     own = network.create_port(network_id=network.get_port(address.port_id).network_id)
     network.update_ip(address.id, port_id=own.id)
@@ -150,10 +160,12 @@ def renew_address(cluster: Cluster) -> None:
 
 
 def released_address() -> None:
+    """The API's floating IP is released. One request gives it a new address, and no node is replaced."""
     renew_address(solo)
 
 
 def disabled_router() -> None:
+    """A disabled router is reported, until the tenant enables it."""
     (router,) = owned(solo, "router")
     network.update_router(router, is_admin_state_up=False)
     await_finding(solo, "network-disabled")
@@ -162,7 +174,10 @@ def disabled_router() -> None:
 
 
 def removed_gateway() -> None:
-    """Neutron demands that the floating IPs go first."""
+    """The router gets its gateway back.
+
+    Neutron demands that the floating IPs go first.
+    """
     (router,) = owned(solo, "router")
     for address in network.ips(router_id=router):
         network.update_ip(address.id, port_id=None)
@@ -171,6 +186,7 @@ def removed_gateway() -> None:
 
 
 def deleted_rule() -> None:
+    """The API's deleted security group rules are restored, and the tenant's own rule stays."""
     (group,) = port_of(master(solo)).security_group_ids
 
     def api_rules() -> list[Any]:
@@ -185,6 +201,7 @@ def deleted_rule() -> None:
 
 
 def detached_volume() -> None:
+    """etcd's detached volume is reported, until the tenant attaches it."""
     server = master(solo)
     (volume,) = owned(solo, "volume")
     compute.stop_server(server)
@@ -197,6 +214,7 @@ def detached_volume() -> None:
 
 
 def deleted_objects() -> None:
+    """CoreDNS' Deployment and the ConfigMaps of kube-proxy and the kubelet are restored."""
     objects = ["-n", "kube-system", "deployment/coredns", "configmap/kube-proxy", "configmap/kubelet-config"]
     solo.kubectl("delete", *objects)
     await_repair(solo, "the objects", lambda: solo.get(*objects))
@@ -235,6 +253,7 @@ def fill_etcd(cluster: Cluster) -> None:
 
 
 def full_etcd_of_one() -> None:
+    """A full etcd takes writes again without a request, and keeps its data."""
     fill_etcd(solo)
 
 
@@ -251,6 +270,7 @@ def delete_solo() -> None:
 
 
 def create_trio() -> None:
+    """Creates a cluster with three masters behind a load balancer."""
     template = demo.template("trio", "kubernetes", "--master-lb-enabled")
     trio.create(template, "--master-count", "3", "--node-count", "1")
     trio.configure()
@@ -271,6 +291,7 @@ def has_whole_pool() -> bool:
 
 
 def disabled_balancer() -> None:
+    """A disabled load balancer is reported, until the tenant enables it."""
     octavia.update_load_balancer(balancer().id, is_admin_state_up=False)
     await_finding(trio, "balancer-disabled")
     octavia.update_load_balancer(balancer().id, is_admin_state_up=True)
@@ -278,6 +299,7 @@ def disabled_balancer() -> None:
 
 
 def deleted_listener() -> None:
+    """The load balancer's listener and pool are restored."""
     (listener,) = octavia.listeners(load_balancer_id=balancer().id)
     octavia.delete_pool(listener.default_pool_id)
     balancer()
@@ -286,7 +308,10 @@ def deleted_listener() -> None:
 
 
 def deleted_balancer() -> None:
-    """A resize that begins meanwhile does not keep out the repair."""
+    """A deleted load balancer is created again.
+
+    A resize that begins meanwhile does not keep out the repair.
+    """
     old = balancer().id
     octavia.delete_load_balancer(old, cascade=True)
     time.sleep(6)
@@ -295,14 +320,17 @@ def deleted_balancer() -> None:
 
 
 def released_balancer_address() -> None:
+    """The load balancer's floating IP is released. One request gives it a new address, and no node is replaced."""
     renew_address(trio)
 
 
 def full_etcd_of_three() -> None:
+    """A full etcd of three masters takes writes again without a request, and keeps its data."""
     fill_etcd(trio)
 
 
 def delete_trio() -> None:
+    """Deletes that cluster."""
     trio.delete()
 
 

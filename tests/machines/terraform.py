@@ -30,6 +30,7 @@ def apply(template: str, workers: int) -> None:
 
 
 def terraform_create() -> None:
+    """The plan is empty after the creation."""
     DIRECTORY.mkdir(exist_ok=True)
     shutil.copy(ROOT / "tests/machines/terraform.tf", DIRECTORY)
     override = f'"terraform-provider-openstack/openstack" = "{PROVIDER}"'
@@ -39,13 +40,17 @@ def terraform_create() -> None:
 
 
 def terraform_resize() -> None:
+    """The plan is empty after a worker is added, and after it is removed."""
     apply("old", 2)
     assert len(own.nodes("minion")) == 2
     apply("old", 1)
 
 
 def terraform_autoscale() -> None:
-    """The autoscaler adds a node for a pod, which keeps it from removing that node."""
+    """The plan is empty after autoscaling.
+
+    The autoscaler adds a node for a pod, which keeps it from removing that node.
+    """
     manifest = pod("job", None)
     manifest["spec"]["nodeSelector"] = {"magnum.openstack.org/nodegroup": "scaled"}
     start(own, manifest)
@@ -55,6 +60,7 @@ def terraform_autoscale() -> None:
 
 
 def terraform_heal() -> None:
+    """The plan is empty after a worker is healed."""
     before = own.servers("minion")
     demo.api.compute.stop_server(before[min(before)])
     eventually("the healing to begin", lambda: own.show()["status"] == "UPDATE_IN_PROGRESS")
@@ -64,7 +70,10 @@ def terraform_heal() -> None:
 
 
 def terraform_upgrade() -> None:
-    """The provider upgrades no further group, so the client does that."""
+    """The plan is empty after an upgrade, which replaces no cluster.
+
+    The provider upgrades no further group, so the client does that.
+    """
     before = [cluster.show()["uuid"] for cluster in (own, merged)]
     apply("new", 1)
     for cluster, group in (own, "scaled"), (merged, "merged"):
@@ -75,6 +84,7 @@ def terraform_upgrade() -> None:
 
 
 def terraform_destroy() -> None:
+    """Terraform deletes the clusters."""
     terraform("destroy", "-auto-approve")
 
 

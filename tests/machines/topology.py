@@ -43,12 +43,14 @@ def zoned_template(image: str) -> str:
 
 
 def create_zoned() -> None:
+    """Creates three masters in three zones, with the user's floating IP for the API."""
     address = demo.api.network.create_ip(floating_network_id=demo.api.network.find_network("public").id).floating_ip_address
     options = ["--master-count", "3", "--node-count", "1", "--merge-labels", "--labels", f"api_server_floating_ip={address}"]
     assert zoned.create(zoned_template("kubernetes"), *options)["api_address"] == f"https://{address}:6443"
 
 
 def safe_defaults() -> None:
+    """Secrets are encrypted, SSH is closed until a label opens it, profiling is off, and a NetworkPolicy causes a warning."""
     zoned.configure()
     assert zones(zoned, "master") == ZONES and zoned.kubectl("--tls-server-name", NAME, "get", "--raw", "/readyz") == "ok"
     zoned.apply({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "proof"}, "stringData": {"value": SECRET}})
@@ -66,6 +68,7 @@ def safe_defaults() -> None:
 
 
 def resize_zoned() -> None:
+    """A second worker goes to the second zone."""
     zoned.change("cluster", "resize", "zoned", "2")
     assert zones(zoned, "minion") == ZONES[:2]
     zoned.change("cluster", "resize", "zoned", "1")
@@ -93,16 +96,19 @@ def outlast(cluster: Cluster, zone: str) -> None:
 
 
 def zone_stops() -> None:
+    """The API takes writes while all servers of one zone are off."""
     outlast(zoned, ZONES[0])
 
 
 def upgrade_zoned() -> None:
+    """An upgrade keeps the nodes' zones, and the Secrets encrypted."""
     zoned.change("cluster", "upgrade", "zoned", zoned_template("kubernetes-next"))
     assert zones(zoned, "") == [*ZONES, ZONES[0]]
     assert_encrypted(zoned)
 
 
 def delete_zoned() -> None:
+    """The user's floating IP outlasts the cluster."""
     address = zoned.show()["labels"]["api_server_floating_ip"]
     zoned.delete()
     (kept,) = demo.api.network.ips(floating_ip_address=address)
@@ -115,7 +121,7 @@ def dual_template(image: str) -> str:
 
 
 def create_dual() -> None:
-    """The cluster has IPv6, and keepalived in place of Octavia."""
+    """Creates three masters in three zones, with IPv6 and with keepalived in place of Octavia."""
     dual.create(dual_template("kubernetes"), "--master-count", "3", "--node-count", "0")
     dual.configure()
     assert zones(dual, "master") == ZONES
@@ -123,6 +129,7 @@ def create_dual() -> None:
 
 
 def resize_dual() -> None:
+    """That cluster gets a worker."""
     dual.change("cluster", "resize", "dual", "1")
 
 
@@ -157,6 +164,7 @@ def virtual_ip_holder() -> str:
 
 
 def virtual_ip_moves() -> None:
+    """The API takes writes while the zone that held its address is off."""
     holder = virtual_ip_holder()
     outlast(dual, demo.api.compute.get_server(holder).availability_zone)
     assert virtual_ip_holder() != holder
@@ -178,12 +186,14 @@ def verified_kubelets() -> None:
 
 
 def upgrade_dual() -> None:
+    """An upgrade keeps the masters' zones, the virtual IP and both address families."""
     dual.change("cluster", "upgrade", "dual", dual_template("kubernetes-next"))
     assert zones(dual, "master") == ZONES and virtual_ip_holder()
     both_families()
 
 
 def delete_dual() -> None:
+    """Deletes that cluster."""
     dual.delete()
 
 
@@ -193,7 +203,7 @@ def campus_template(image: str) -> str:
 
 
 def create_campus() -> None:
-    """The network has no router and no DHCP."""
+    """A cluster works on the provider network, which has no router and no DHCP."""
     campus.create(campus_template("kubernetes"), "--node-count", "0")
     campus.configure()
     campus.kubectl("create", "secret", "generic", "proof", f"--from-literal=value={SECRET}")
@@ -203,6 +213,7 @@ def create_campus() -> None:
 
 
 def restore_campus() -> None:
+    """A deleted Secret is readable again after a restore."""
     snapshot = take_snapshot(campus)
     campus.kubectl("delete", "secret", "proof")
     restore_from(campus, snapshot)
@@ -210,12 +221,14 @@ def restore_campus() -> None:
 
 
 def upgrade_campus() -> None:
+    """The Secret is readable after an upgrade."""
     campus.kubectl("delete", "pod", "client", "--ignore-not-found")
     campus.change("cluster", "upgrade", "campus", campus_template("kubernetes-next"))
     assert_encrypted(campus)
 
 
 def delete_campus() -> None:
+    """Deletes that cluster."""
     campus.delete()
 
 
