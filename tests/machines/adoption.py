@@ -19,6 +19,11 @@ from contextlib import contextmanager
 from functools import partial
 from urllib.parse import urlsplit
 
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
+
 from keystoneauth1.exceptions import Conflict, NotFound
 
 import hand_built
@@ -422,21 +427,20 @@ def delete(subject: Subject) -> None:
     api.block_storage.delete_volume(volume)
 
 
-STEPS: dict[str, Callable[[Subject], None]] = {
-    step.__name__: step for step in (prepare, manage, second_writer, resize, go_back, commit, upgrade, delete)
-}
+STEPS = [prepare, manage, second_writer, resize, go_back, commit, upgrade, delete]
 
 
 def main(name: str = "", *steps: str) -> None:
     clusters = {"chart": magnum.chart, "topology": magnum.topology}
-    if name not in clusters or not STEPS.keys() >= set(steps):
-        sys.exit(f"usage: adoption.py chart|topology [{'] ['.join(STEPS)}]")
+    known = {step.__name__: step for step in STEPS}
+    if name not in clusters or not known.keys() >= set(steps):
+        sys.exit(f"usage: adoption.py chart|topology [{'] ['.join(known)}]")
     hand_built.start_registry()
     if name == "topology":
         magnum.keep_adapting(magnum.other, magnum.adapt_containerd)
     subject = Subject(clusters[name])
-    for step in steps or STEPS:
-        run_step(step, partial(STEPS[step], subject))
+    for step in steps or known:
+        run_step(step, partial(known[step], subject))
 
 
 if __name__ == "__main__":

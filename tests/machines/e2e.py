@@ -14,6 +14,11 @@ import time
 from functools import cache
 from pathlib import Path
 
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
+
 import yaml
 
 import benchmark
@@ -191,11 +196,14 @@ def delete() -> None:
     cluster.delete()
 
 
+STEPS = [create, versions, kube_bench, parallel, serial, policies, counts, delete]
+
+
 def main(names: list[str]) -> None:
     if not DIRECTORY.is_dir():
         print(f"e2e: {hand_built.SKIP}", flush=True)
         return
-    run_steps([create, versions, kube_bench, parallel, serial, policies, counts, delete], names)
+    run_steps(STEPS, names)
 
 
 if __name__ == "__main__":

@@ -20,6 +20,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
+
 import requests
 
 from cloud import OUTSIDE, ROOT, WORK, Json, Tenant, eventually, log, machines, run, run_steps
@@ -414,5 +419,8 @@ def upgrade() -> None:
     assert status["cluster_version"] == status["supported_version"] > 15 and len(voters()) == 3
 
 
+STEPS = [forget, hosts, tutorial, second_run, whole_cloud, faults, membership, broken_change, renewal, upgrade]
+
+
 if __name__ == "__main__":
-    run_steps([forget, hosts, tutorial, second_run, whole_cloud, faults, membership, broken_change, renewal, upgrade], sys.argv[1:])
+    run_steps(STEPS, sys.argv[1:])

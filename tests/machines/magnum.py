@@ -3,7 +3,8 @@
 usage: cargo xtask machines in python tests/machines/magnum.py [STEP…]
 
 `cargo xtask machines magnum` must have run, on a cloud with zones. JEROBOAM_BINARY names the program; no member is needed.
-With TEST_CLOUD_RECORD=DIRECTORY, each inspection's evidence is saved there.
+With TEST_CLOUD_RECORD=DIRECTORY, each inspection's evidence is saved there. The older drivers' steps need TEST_CLOUD_OLDER_MAGNUM=1
+at the start of Magnum.
 """
 
 import base64
@@ -16,6 +17,11 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
 
 from keystoneauth1.exceptions import BadRequest, NotFound
 from openstack.exceptions import SDKException
@@ -309,11 +315,11 @@ def delete_older_topology() -> None:
     assert not other.resources(), other.resources()
 
 
-CURRENT = [create_chart, resize_chart, stopped_server, delete_chart, create_topology, inspect_topology, delete_topology]
-OLDER = [create_older_chart, delete_older_chart, create_older_topology, delete_older_topology]
+STEPS = [create_chart, resize_chart, stopped_server, delete_chart, create_topology, inspect_topology, delete_topology]
+OLDER_STEPS = [create_older_chart, delete_older_chart, create_older_topology, delete_older_topology]
 
 
 if __name__ == "__main__":
     WORK.mkdir(parents=True, exist_ok=True)
     hand_built.start_registry()
-    run_steps(CURRENT + OLDER if (STATE / "older.conf").exists() else CURRENT, sys.argv[1:])
+    run_steps(STEPS + OLDER_STEPS if (STATE / "older.conf").exists() else STEPS, sys.argv[1:])

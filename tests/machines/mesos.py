@@ -14,6 +14,11 @@ import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
+
 import hand_built
 from cloud import HAND_BUILT, MEMBERS, ROOT, WORK, Cluster, Json, Tenant, eventually, log, machines, run, run_steps
 
@@ -227,11 +232,14 @@ def delete() -> None:
     assert not left, sorted(left)
 
 
+STEPS = [create, contract, workloads, attached, reboot, resize, heal, delete]
+
+
 def main(names: list[str]) -> None:
     if not (HAND_BUILT / "mesos").is_dir():
         print(f"mesos: {hand_built.SKIP} with Mesos", flush=True)
         return
-    run_steps([create, contract, workloads, attached, reboot, resize, heal, delete], names)
+    run_steps(STEPS, names)
 
 
 if __name__ == "__main__":

@@ -19,6 +19,11 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import contextmanager
 from pathlib import Path
 
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
+
 import urllib3
 
 import addons
@@ -326,11 +331,25 @@ def new_binary() -> None:
     restart_members()
 
 
+STEPS = [
+    strictness,
+    hosts,
+    tutorial,
+    tenant,
+    add_ons,
+    restricted_credentials,
+    password_lifetime,
+    password_change,
+    trial,
+    late_domain,
+    new_binary,
+]
+STRICT_ONLY = {strictness, restricted_credentials, password_lifetime, password_change, late_domain}
+
+
 if __name__ == "__main__":
     kind, *names = sys.argv[1:]
     if not {"strict": STRICT, "older": OLDER}[kind]:
         raise SystemExit(f"the running test cloud was started without TEST_CLOUD_{kind.upper()}=1")
-    steps = [hosts, tutorial, tenant, add_ons, trial]
-    if STRICT:
-        steps = [strictness, *steps[:-1], restricted_credentials, password_lifetime, password_change, trial, late_domain]
-    run_steps([*steps, new_binary] if names else steps, names)
+    steps = [step for step in STEPS if STRICT or step not in STRICT_ONLY]
+    run_steps(steps if names else [step for step in steps if step is not new_binary], names)

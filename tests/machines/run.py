@@ -1,9 +1,12 @@
 """Runs clusters on the test cloud whose servers boot, and kills the owner during each operation.
 
-usage: cargo xtask machines in [env TEST_CLOUD_DRIVER=openstack] python tests/machines/run.py [STEP…]
+usage: cargo xtask machines in [env TEST_CLOUD_DRIVER=openstack] python tests/machines/run.py [STEP | GROUP]…
 
 The steps run in order, and later ones use the clusters of earlier ones. After a failure, the remaining steps can be named.
-The driver is `heat` by default. For `openstack`, Heat is stopped.
+The driver is `heat` by default. For `openstack`, Heat is stopped. TEST_CLOUD_KILLS=0 leaves the owners running.
+
+Without names, the driver's steps run, and no group. A group needs the driver `openstack`, and goes between `prepare` and `leftovers`.
+docs/internals/testing.md says which cloud each group needs.
 """
 
 import json
@@ -14,6 +17,11 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
+
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
 
 import accidents
 import addons
@@ -164,9 +172,9 @@ def assert_spent_tokens(cluster: Cluster) -> None:
 
 @step
 def services() -> None:
-    """A Deployment is reached by its service name from another node. With `openstack`, user data has no key, and a used token fails.
+    """A Deployment is reached by its service name from another node, and the labels and the add-on have taken effect.
 
-    A Deployment is reached by its service name from another node, and the labels and the add-on have taken effect.
+    With `openstack`, user data holds no private key, and a used token is refused.
     """
     web.configure()
     nodes = web.nodes()
@@ -532,7 +540,8 @@ def released_stack() -> None:
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
-for functions in [accidents.STEPS, maintenance.STEPS, addons.STEPS, sequences.STEPS, *GROUPS.values()]:
+FURTHER_STEPS = accidents.STEPS + maintenance.STEPS + addons.STEPS + sequences.STEPS
+for functions in [FURTHER_STEPS, *GROUPS.values()]:
     for further in functions:
         step(further)
 
