@@ -19,6 +19,11 @@ from contextlib import contextmanager
 from functools import partial
 from urllib.parse import urlsplit
 
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
+
 from keystoneauth1.exceptions import Conflict, NotFound
 
 import hand_built
@@ -273,7 +278,7 @@ def prepare(subject: Subject) -> None:
 
 
 def manage(subject: Subject) -> None:
-    """The cluster keeps its identity, and nothing restarts."""
+    """The cluster keeps its identity and its logins, and nothing restarts. Neither Magnum nor Jeroboam accepts a deletion."""
     old, new, tenant = subject.old, subject.new, subject.tenant
     shown, before, resources = old.show(), subject.identities(), tenant.resources()
     ranges = subject.allowed_ranges()
@@ -301,7 +306,7 @@ def manage(subject: Subject) -> None:
 
 
 def second_writer(subject: Subject) -> None:
-    """The members hold the cluster again when Cluster API resumes."""
+    """The members freeze the cluster when Cluster API is resumed by hand."""
     clusters = json.loads(management("get", "clusters.cluster.x-k8s.io", "-A", "-o", "json"))["items"]
     metadata = next(found["metadata"] for found in clusters if found["metadata"]["name"] == subject.noted("name"))
     patch, (master,) = '{"spec": {"paused": false}}', subject.masters()
@@ -356,7 +361,7 @@ def go_back(subject: Subject) -> None:
 
 
 def commit(subject: Subject) -> None:
-    """The old controllers keep running, and delete nothing."""
+    """The old controllers keep running, and delete neither the Service's load balancer nor the claim's volume."""
     before, resources = subject.identities(), subject.tenant.resources()
     if subject.old is magnum.chart:
         clusters = json.loads(management("get", "openstackclusters", "-A", "-o", "json"))["items"]
@@ -422,21 +427,20 @@ def delete(subject: Subject) -> None:
     api.block_storage.delete_volume(volume)
 
 
-STEPS: dict[str, Callable[[Subject], None]] = {
-    step.__name__: step for step in (prepare, manage, second_writer, resize, go_back, commit, upgrade, delete)
-}
+STEPS = [prepare, manage, second_writer, resize, go_back, commit, upgrade, delete]
 
 
 def main(name: str = "", *steps: str) -> None:
     clusters = {"chart": magnum.chart, "topology": magnum.topology}
-    if name not in clusters or not STEPS.keys() >= set(steps):
-        sys.exit(f"usage: adoption.py chart|topology [{'] ['.join(STEPS)}]")
+    known = {step.__name__: step for step in STEPS}
+    if name not in clusters or not known.keys() >= set(steps):
+        sys.exit(f"usage: adoption.py chart|topology [{'] ['.join(known)}]")
     hand_built.start_registry()
     if name == "topology":
         magnum.keep_adapting(magnum.other, magnum.adapt_containerd)
     subject = Subject(clusters[name])
-    for step in steps or STEPS:
-        run_step(step, partial(STEPS[step], subject))
+    for step in steps or known:
+        run_step(step, partial(known[step], subject))
 
 
 if __name__ == "__main__":

@@ -20,6 +20,11 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
+
 import requests
 
 from cloud import OUTSIDE, ROOT, WORK, Json, Tenant, eventually, log, machines, run, run_steps
@@ -176,6 +181,7 @@ def follow_tenant(cloud: str) -> None:
 
 
 def tutorial() -> None:
+    """The tutorial's text leads to a cluster with two ready nodes, which `openstack coe` lists too."""
     follow_operator()
     follow_tenant("demo")
     listed = shell("openstack coe cluster list", "demo", OS_CACERT="site/api-ca.pem")
@@ -206,7 +212,7 @@ def whole_cloud() -> None:
 
 
 def faults() -> None:
-    """The trial names each fault with its fix within two minutes, and leaves nothing."""
+    """The trial names a missing role, an unreachable `api_url` and a wrong CA within two minutes each, and leaves nothing."""
     identity, service = admin.api.identity, admin.api.identity.find_project("service").id
 
     def resources() -> set[str]:
@@ -413,5 +419,8 @@ def upgrade() -> None:
     assert status["cluster_version"] == status["supported_version"] > 15 and len(voters()) == 3
 
 
+STEPS = [forget, hosts, tutorial, second_run, whole_cloud, faults, membership, broken_change, renewal, upgrade]
+
+
 if __name__ == "__main__":
-    run_steps([forget, hosts, tutorial, second_run, whole_cloud, faults, membership, broken_change, renewal, upgrade], sys.argv[1:])
+    run_steps(STEPS, sys.argv[1:])

@@ -3,7 +3,8 @@
 usage: cargo xtask machines in python tests/machines/magnum.py [STEP…]
 
 `cargo xtask machines magnum` must have run, on a cloud with zones. JEROBOAM_BINARY names the program; no member is needed.
-With TEST_CLOUD_RECORD=DIRECTORY, each inspection's evidence is saved there.
+With TEST_CLOUD_RECORD=DIRECTORY, each inspection's evidence is saved there. The older drivers' steps need TEST_CLOUD_OLDER_MAGNUM=1
+at the start of Magnum.
 """
 
 import base64
@@ -16,6 +17,11 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
 
 from keystoneauth1.exceptions import BadRequest, NotFound
 from openstack.exceptions import SDKException
@@ -174,6 +180,7 @@ def add_worker(cluster: MagnumCluster) -> None:
 
 
 def resize_chart() -> None:
+    """The cluster is adoptable, except while Cluster API adds a worker. Magnum's own resize then replaces no node."""
     add_worker(chart)
 
 
@@ -188,6 +195,7 @@ def stopped_server() -> None:
 
 
 def delete_chart() -> None:
+    """Magnum's deletion of that cluster leaves nothing."""
     chart.remove()
     assert not demo.resources(), demo.resources()
 
@@ -266,15 +274,18 @@ def create_topology() -> None:
 
 
 def inspect_topology() -> None:
+    """That cluster is adoptable."""
     wait_until_adoptable(topology, "topology")
 
 
 def delete_topology() -> None:
+    """Magnum's deletion of that cluster leaves nothing."""
     topology.remove()
     assert not other.resources(), other.resources()
 
 
 def create_older_chart() -> None:
+    """The older magnum-capi-helm creates an adoptable cluster, with no CSI and with our pod network."""
     keep_adapting(demo, drop_cloud_provider)
     older_chart.set_chart_values(is_plain=True)
     older_chart.begin("k8s_capi_helm_v1", {})
@@ -284,11 +295,13 @@ def create_older_chart() -> None:
 
 
 def delete_older_chart() -> None:
+    """Magnum's deletion of that cluster leaves nothing."""
     older_chart.remove()
     assert not demo.resources(), demo.resources()
 
 
 def create_older_topology() -> None:
+    """The older magnum-cluster-api creates an adoptable cluster, with no CSI and with our pod network."""
     keep_adapting(other, drop_cloud_provider)
     # This release knows the add-ons' versions only up to Kubernetes 1.31, and Cluster API 1.13 refuses its empty zone.
     labels = {"cloud_provider_tag": "v1.31.1", "availability_zone": "nova", "control_plane_availability_zones": "nova"}
@@ -297,15 +310,16 @@ def create_older_topology() -> None:
 
 
 def delete_older_topology() -> None:
+    """Magnum's deletion of that cluster leaves nothing."""
     older_topology.remove()
     assert not other.resources(), other.resources()
 
 
-CURRENT = [create_chart, resize_chart, stopped_server, delete_chart, create_topology, inspect_topology, delete_topology]
-OLDER = [create_older_chart, delete_older_chart, create_older_topology, delete_older_topology]
+STEPS = [create_chart, resize_chart, stopped_server, delete_chart, create_topology, inspect_topology, delete_topology]
+OLDER_STEPS = [create_older_chart, delete_older_chart, create_older_topology, delete_older_topology]
 
 
 if __name__ == "__main__":
     WORK.mkdir(parents=True, exist_ok=True)
     hand_built.start_registry()
-    run_steps(CURRENT + OLDER if (STATE / "older.conf").exists() else CURRENT, sys.argv[1:])
+    run_steps(STEPS + OLDER_STEPS if (STATE / "older.conf").exists() else STEPS, sys.argv[1:])

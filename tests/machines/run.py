@@ -1,9 +1,12 @@
 """Runs clusters on the test cloud whose servers boot, and kills the owner during each operation.
 
-usage: cargo xtask machines in [env TEST_CLOUD_DRIVER=openstack] python tests/machines/run.py [STEP…]
+usage: cargo xtask machines in [env TEST_CLOUD_DRIVER=openstack] python tests/machines/run.py [STEP | GROUP]…
 
 The steps run in order, and later ones use the clusters of earlier ones. After a failure, the remaining steps can be named.
-The driver is `heat` by default. For `openstack`, Heat is stopped.
+The driver is `heat` by default. For `openstack`, Heat is stopped. TEST_CLOUD_KILLS=0 leaves the owners running.
+
+Without names, the driver's steps run, and no group. A group needs the driver `openstack`, and goes between `prepare` and `leftovers`.
+docs/internals/testing.md says which cloud each group needs.
 """
 
 import json
@@ -14,6 +17,11 @@ import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
+
+import usage
+
+if __name__ == "__main__":
+    usage.exit_on_help(__file__)
 
 import accidents
 import addons
@@ -148,6 +156,7 @@ def prepare() -> None:
 
 @step
 def create() -> None:
+    """Creates the cluster `web` with one master and two workers."""
     web.create(web_template("v1", "kubernetes", "v1.34.0"), "--node-count", "2")
 
 
@@ -163,7 +172,10 @@ def assert_spent_tokens(cluster: Cluster) -> None:
 
 @step
 def services() -> None:
-    """A Deployment is reached by its service name from another node, and the labels and the add-on have taken effect."""
+    """A Deployment is reached by its service name from another node, and the labels and the add-on have taken effect.
+
+    With `openstack`, user data holds no private key, and a used token is refused.
+    """
     web.configure()
     nodes = web.nodes()
     assert list(nodes) == ["master-000000", "minion-000000", "minion-000001"], list(nodes)
@@ -256,7 +268,7 @@ def volume() -> None:
 
 @step
 def group() -> None:
-    """A further group, whose flavor has no disk."""
+    """A further group, whose flavor has no disk, boots from a volume."""
     labels = "boot_volume_size=5,server_group_policies=soft-anti-affinity"
     with Availability(web):
         web.change(
@@ -282,6 +294,7 @@ def resize() -> None:
 
 @step
 def autoscale() -> None:
+    """Replays the calls of the autoscaler's provider for Magnum, while a Service responds."""
     demo.cli("coe", "nodegroup", "update", "web", "default-worker", "replace", "/max_node_count=4")
     cloud_conf = machines("exec", web.servers()["master-000000"], "cat", "/etc/openstack/cloud.conf")
     with Availability(web):
@@ -304,6 +317,7 @@ def outage() -> None:
 
 @step
 def heal() -> None:
+    """A stopped worker is replaced, while a Service responds."""
     before = web.servers("minion")
     broken = min(before)
     with Availability(web):
@@ -316,7 +330,7 @@ def heal() -> None:
 
 @step
 def rotate() -> None:
-    """The old kubeconfig stops working, and no node is replaced."""
+    """After a CA rotation the old kubeconfig stops working, and no node is replaced."""
     before = web.servers()
     with Availability(web):
         web.change("ca", "rotate", "web")
@@ -356,7 +370,10 @@ def interrupted_rotation() -> None:
 
 @step
 def forgotten_rotation() -> None:
-    """The members are restored to before a rotation. They name the cause, and its remedy replaces no node."""
+    """Only when named, after `services` and with `openstack`: the remedy for a backup from before a CA rotation works.
+
+    The members are restored to before a rotation. They name the cause, and its remedy replaces no node.
+    """
     before, backup = web.servers(), conductors.back_up()
     web.change("ca", "rotate", "web")
     web.configure()
@@ -377,6 +394,7 @@ def forgotten_rotation() -> None:
 
 @step
 def upgrade() -> None:
+    """An upgrade to 1.34.3 replaces the workers, while a Service responds."""
     before = web.servers()
     with Availability(web):
         web.change("cluster", "upgrade", "web", web_template("v2", "kubernetes-next", "v1.34.3"))
@@ -420,7 +438,10 @@ def renew() -> None:
 
 @step
 def create_ha() -> None:
-    """With this timeout, the nodes log in to Keystone to signal Heat."""
+    """Creates the cluster `ha` of another tenant, with three masters behind a restricted load balancer.
+
+    With this timeout, the nodes log in to Keystone to signal Heat.
+    """
     ha.create(ha_template("ha-v1", "kubernetes"), "--master-count", "3", "--node-count", "1", "--timeout", "90")
 
 
@@ -451,6 +472,7 @@ def isolation() -> None:
 
 @step
 def delete_web() -> None:
+    """Deletes the cluster `web`."""
     web.delete()
 
 
@@ -483,6 +505,7 @@ def broken_upgrade() -> None:
 
 @step
 def delete_ha() -> None:
+    """Deletes the cluster `ha`."""
     ha.delete()
 
 
@@ -513,16 +536,19 @@ def host_programs() -> None:
 
 @step
 def released_stack() -> None:
+    """A stack that JEROBOAM_PREVIOUS has created takes the current Heat template without a change to its servers."""
     released.take_over(Path(os.environ["JEROBOAM_PREVIOUS"]))
 
 
-for functions in [accidents.STEPS, maintenance.STEPS, addons.STEPS, sequences.STEPS, *GROUPS.values()]:
+FURTHER_STEPS = accidents.STEPS + maintenance.STEPS + addons.STEPS + sequences.STEPS
+for functions in [FURTHER_STEPS, *GROUPS.values()]:
     for further in functions:
         step(further)
 
 
 @step
 def leftovers() -> None:
+    """The cloud has no resource or trustee that it lacked at `prepare`."""
     before = set(json.loads((WORK / "inventory.json").read_text()))
 
     def nothing_left() -> bool:
