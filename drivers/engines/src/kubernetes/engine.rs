@@ -123,9 +123,12 @@ impl KubernetesEngine {
         // A request that is dropped would cost the connection, so a failure does not end the others.
         let (readiness, nodes, addons, system) =
             tokio::join!(self.readiness(), nodes, addons, Box::pin(system));
-        let mut observed = observe::engine(&version, &readiness?, &nodes?);
+        let readiness = readiness?;
+        let nodes = nodes?;
+        let mut observed = observe::engine(&version, &readiness, &nodes);
         if let Some(system) = system? {
-            system.add_health(&mut observed);
+            let now = jiff::Timestamp::now();
+            system.add_health(&mut observed, nodes.iter().filter(|node| node.is_starting(now)).count());
         }
         if let Some(config_map) = addons? {
             addons::add_health(&mut observed, &config_map);

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use drivers_core::{
     NodeCoverage, ObservedEngine, ObservedNode, ObservedWorkload, WorkloadName, untrusted::select::Fields,
 };
+use jiff::{SignedDuration, Timestamp};
 use model::{
     cluster::{Health, skew::KubeVersion},
     workload::{WorkloadKind, WorkloadStatus},
@@ -21,6 +22,9 @@ use crate::kubernetes::{
 /// The old and the current label of master nodes.
 const MASTERS: [&str; 2] = ["node-role.kubernetes.io/master", "node-role.kubernetes.io/control-plane"];
 
+/// The time that a new node gets to start the pods of its DaemonSets.
+const NODE_START: SignedDuration = SignedDuration::from_mins(2);
+
 /// The most characters that [`shortened`] keeps.
 const MAX_REASON: usize = 400;
 
@@ -30,7 +34,7 @@ pub(super) const CONDITIONS: &[&str] = &["status", "conditions", "type"];
 #[rustfmt::skip]
 pub(super) const NODE_DETAILS: &[&str] = &[
     MASTERS[0], MASTERS[1], "addresses", "address", "capacity", "cpu", "memory",
-    "nodeInfo", "osImage", "containerRuntimeVersion", "kubeletVersion",
+    "nodeInfo", "osImage", "containerRuntimeVersion", "kubeletVersion", "creationTimestamp",
 ];
 pub(super) const NODE: Fields = Fields::new(&[Metadata::FIELDS, CONDITIONS, NODE_DETAILS]);
 /// The fields that [`workload`] needs.
@@ -46,13 +50,21 @@ pub(super) struct NodeStatus {
     node: ObservedNode,
     readiness: &'static str,
     runtime: Option<String>,
+    created: Option<Timestamp>,
 }
 
 impl NodeStatus {
     pub(super) fn read(object: &Value) -> Self {
         let node: Node = lenient::read(object);
         let runtime = non_empty(&node.status.node_info.container_runtime_version);
-        Self { node: observed_node(&node), readiness: node.readiness(), runtime }
+        let created = node.metadata.creation_timestamp.parse().ok();
+        Self { node: observed_node(&node), readiness: node.readiness(), runtime, created }
+    }
+
+    /// Whether it is ready, but so new that the pods of its DaemonSets may still be starting.
+    pub(super) fn is_starting(&self, now: Timestamp) -> bool {
+        // The masters' clock may be ahead of ours.
+        self.node.ready && self.created.is_some_and(|created| now.duration_since(created).abs() < NODE_START)
     }
 }
 

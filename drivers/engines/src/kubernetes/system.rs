@@ -107,10 +107,10 @@ impl System {
         })
     }
 
-    /// Adds the failures that no node's own failure explains.
-    pub(super) fn add_health(&self, observed: &mut ObservedEngine) {
-        let unready_nodes = observed.nodes.iter().filter(|node| !node.ready).count() as u64;
-        let proxies = self.missing_proxies.saturating_sub(unready_nodes);
+    /// Adds the failures that neither a node's own failure nor its start explains.
+    pub(super) fn add_health(&self, observed: &mut ObservedEngine, starting_nodes: usize) {
+        let unready_nodes = observed.nodes.iter().filter(|node| !node.ready).count();
+        let proxies = self.missing_proxies.saturating_sub((unready_nodes + starting_nodes) as u64);
         let failure = |program: &str, subject: &str| {
             let node = observed
                 .nodes
@@ -164,6 +164,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_new_node_gets_two_minutes_for_its_kube_proxy() {
+        let control_plane = ControlPlane(BTreeMap::new());
+        let system = System { has_dns: true, have_writes_stalled: false, missing_proxies: 1, control_plane };
+        let node = crate::kubernetes::observe::NodeStatus::read(&serde_json::json!({
+            "metadata": {"name": "a", "creationTimestamp": "2027-01-09T12:00:00Z"},
+            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+        }));
+        for (time, expected) in [("11:00", true), ("11:59", false), ("12:01", false), ("12:02", true)] {
+            let now = format!("2027-01-09T{time}:00Z").parse().unwrap();
+            let nodes = vec![ObservedNode { ready: true, ..ObservedNode::default() }];
+            let mut observed = ObservedEngine { nodes, ..ObservedEngine::default() };
+            system.add_health(&mut observed, node.is_starting(now).into());
+            assert_eq!(observed.health_reason.contains_key("kube-proxy"), expected, "{time}");
+        }
+    }
+
+    #[test]
     fn a_master_without_its_label_is_only_a_warning() {
         let pods = PROGRAMS.iter().chain(&["etcd"]).map(|program| (format!("{program}-master-000000"), true));
         let system = System {
@@ -181,7 +198,7 @@ mod tests {
             };
             let nodes = vec![node("minion-000000", false), node("master-000000", master)];
             let mut observed = ObservedEngine { nodes, ..ObservedEngine::default() };
-            system.add_health(&mut observed);
+            system.add_health(&mut observed, 0);
             assert_eq!(
                 (observed.health, observed.health_reason.contains_key("warning.masters")),
                 (None, !master)
