@@ -99,7 +99,11 @@ pub fn write_note(text: &str) {
 
 /// Parses the value of a flag.
 pub fn parse_duration(text: &str) -> Result<std::time::Duration, String> {
-    input::duration(text).ok_or_else(|| "must be a duration such as 30m, 1h".to_owned())
+    // As in Docker and kubectl, units can be combined.
+    let combined = || text.parse::<jiff::SignedDuration>().ok()?.try_into().ok();
+    input::duration(text)
+        .or_else(combined)
+        .ok_or_else(|| "must be a duration such as 90s, 30m or 1h30m".to_owned())
 }
 
 /// Returns the environment, skipping variables that are not Unicode; none of those is ours.

@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::Args;
-use jiff::{SignedDuration, Timestamp, ZonedDateTime};
+use jiff::{Timestamp, ZonedDateTime};
 use openstack_client::BodyStream;
 use serde::Deserialize;
 
@@ -45,8 +45,7 @@ pub(crate) struct Logs {
 fn parse_since(text: &str, now: &ZonedDateTime) -> Result<Timestamp, &'static str> {
     let time = text.parse().ok().or_else(|| Timestamp::from_second(text.parse().ok()?).ok());
     let time = time.or_else(|| now.time_zone().to_timestamp(text.parse().ok()?).ok());
-    let age = || input::duration(text).or_else(|| text.parse::<SignedDuration>().ok()?.try_into().ok());
-    time.or_else(|| now.timestamp().checked_sub(age()?).ok())
+    time.or_else(|| now.timestamp().checked_sub(crate::parse_duration(text).ok()?).ok())
         .ok_or("must be a duration such as 10m, or a time such as 2027-01-31T12:00")
 }
 

@@ -99,6 +99,13 @@ pub(super) fn warnings(container: &Entry, has_variables: bool) -> Vec<Mistake> {
             } else if !has_variables && (value.contains("${") || is_bare_variable(value)) {
                 let remedy = "for a variable, write ${NAME} in a file with `version: 2`";
                 warn(field, format!("the value of {name} is taken as it is; {remedy}"));
+            } else if value.replace("$${", "").contains("$$") {
+                warn(
+                    field,
+                    format!(
+                        "the value of {name} keeps both signs of $$, unlike in Compose; for one, write $"
+                    ),
+                );
             }
         }
     }
@@ -108,6 +115,12 @@ pub(super) fn warnings(container: &Entry, has_variables: bool) -> Vec<Mistake> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn units_can_be_combined() {
+        assert_eq!(crate::parse_duration("1m30s"), Ok(std::time::Duration::from_secs(90)));
+        assert!(["-1m", "1d2", "soon"].iter().all(|text| crate::parse_duration(text).is_err()));
+    }
 
     #[test]
     fn a_size_keeps_its_meaning() {

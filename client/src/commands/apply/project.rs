@@ -67,7 +67,10 @@ impl Live for Cluster {
             return Some(status_problem(&self.status, self.status_reason.as_deref()));
         }
         let is_unhealthy = self.health_status.as_deref() == Some("UNHEALTHY");
-        is_unhealthy.then(|| "it is unhealthy".to_owned())
+        let finding = self.findings.iter().find(|finding| !finding.warning);
+        let cause =
+            finding.map(|finding| format!(": {}; {}", finding.cause, finding.remedy)).unwrap_or_default();
+        is_unhealthy.then(|| format!("it is unhealthy{}", crate::api::printable(&cause)))
     }
 }
 

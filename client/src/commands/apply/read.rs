@@ -127,14 +127,16 @@ impl Reader<'_> {
             Type::Dictionary => {
                 self.check_keys(node, None);
                 let can_unset = name == "labels";
-                let name = format!("an entry of {name}");
-                let mut entry = |value: &Node| {
+                let entry = |(key, value): (&str, &Node)| {
                     if can_unset && value.is_written_null() {
-                        return Value::Null;
+                        return (key.to_owned(), Value::Null);
                     }
-                    self.value(&name, value, Type::TextOrEmpty)
+                    // An odd key may be a misplaced secret.
+                    let subject = if super::variables::is_name(key) { key } else { "an entry" };
+                    let value = self.value(&format!("{subject} of {name}"), value, Type::TextOrEmpty);
+                    (key.to_owned(), value)
                 };
-                Ok(node.entries().into_iter().map(|(key, value)| (key, entry(value))).collect())
+                Ok(node.entries().into_iter().map(entry).collect())
             }
         }
     }
