@@ -40,12 +40,21 @@ pub(crate) struct Collected {
     max: usize,
     received: usize,
     shortened: bool,
+    lacks_start: bool,
     pub(crate) ended: Option<Ended>,
 }
 
 impl Collected {
     pub(super) const fn new(max: usize) -> Self {
-        Self { bytes: Vec::new(), escaped: 0, max, received: 0, shortened: false, ended: None }
+        Self {
+            bytes: Vec::new(),
+            escaped: 0,
+            max,
+            received: 0,
+            shortened: false,
+            lacks_start: false,
+            ended: None,
+        }
     }
 
     /// Appends output, and charges `memory` for it. A command that has run cannot be refused, so without
@@ -84,7 +93,12 @@ impl Collected {
     }
 
     pub(super) fn is_truncated(&self) -> bool {
-        self.tail().len() < self.received
+        self.lacks_start || self.tail().len() < self.received
+    }
+
+    /// Notes that the stream itself may have begun in the middle of the output.
+    pub(super) fn truncated(self) -> Self {
+        Self { lacks_start: true, ..self }
     }
 
     pub(super) fn line_count(&self) -> usize {

@@ -96,14 +96,16 @@ async fn collect_end(call: &Call<'_>, cluster: ClusterId, request: LogsRequest) 
     let usual = enough / SHORT_LINE_BYTES;
     // An engine counts the lines of both outputs before it drops those of one.
     let is_filtered = request.no_stdout || request.no_stderr;
-    if !is_filtered && request.tail.is_none_or(|wanted| wanted > usual) {
-        let collected = read(usual).await?;
-        // An engine also counts the parts of a long line, so only far fewer lines prove that the log was whole.
-        if collected.is_truncated() || collected.line_count() < usual as usize / 2 {
-            return Ok(collected);
-        }
+    if is_filtered || request.tail.is_some_and(|wanted| wanted <= usual) {
+        return read(enough).await;
     }
-    read(enough).await
+    let newest = read(usual).await?;
+    // An engine also counts the parts of a long line, so only far fewer lines prove that the log was whole.
+    if newest.is_truncated() || newest.line_count() < usual as usize / 2 {
+        return Ok(newest);
+    }
+    // So many more lines may take the engine longer than the request has.
+    Ok(read(enough).await.unwrap_or_else(|_| newest.truncated()))
 }
 
 /// `GET /v1/containers/{container}/logs?tail=&follow=&stream=&output=&replica=&after=&since=&timestamps=`
