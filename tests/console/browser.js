@@ -156,7 +156,7 @@ export async function assertWholeWords(page) {
     const found = [];
     const texts = document.createTreeWalker(main, NodeFilter.SHOW_TEXT);
     for (let text = texts.nextNode(); text; text = texts.nextNode()) {
-      for (const { 0: word, index } of (text.nodeValue ?? '').matchAll(/(?<![\w.])[\w.]{2,24}(?![\w.])/g)) {
+      for (const { 0: word, index } of (text.nodeValue ?? '').matchAll(/(?<![a-z\d])[a-z\d]{2,24}(?![a-z\d])/gi)) {
         const range = new Range();
         range.setStart(text, index);
         range.setEnd(text, index + word.length);

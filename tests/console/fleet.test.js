@@ -191,6 +191,39 @@ for (const width of [1280, 375]) {
   });
 }
 
+test('long names wrap between their words, and no table is cut, at any width', async (t) => {
+  const page = await loggedIn(t, 'green-token');
+  const name = 'customer_analytics_production_frankfurt_eu_central_1.blue-green-canary';
+  const uuid = await group.createCluster('green-token', name, 'kubernetes-v1.34.3');
+  await settle();
+  await group.call('green-token', 'POST', `/v1/clusters/${uuid}/nodegroups`, { name: 'memory_optimized_workers_for_the_night', node_count: 1 });
+  await settle();
+  for (const width of [320, 768, 1024, 1280]) {
+    await page.setViewportSize({ width, height: 800 });
+    await visit(page, '/clusters');
+    await page.getByRole('table').getByRole('link', { name }).waitFor();
+    await inspect(page, 'long-list');
+    await page.getByRole('table').getByRole('link', { name }).click();
+    await region(page, 'CPU requested').waitFor();
+    await inspect(page, 'long-cluster');
+  }
+  await openTab(page, 'Nodes');
+  await button(page, 'Delete').click();
+  await page.goBack();
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+
+  await page.route(`**/v1/clusters/${uuid}`, async (route) => {
+    const silent = { code: 'api-unavailable', warning: false, cause: 'the API does not work', remedy: 'check the masters' };
+    await route.fulfill({ json: { ...(await (await route.fetch()).json()), health_status: 'UNKNOWN', findings: [silent] } });
+  });
+  await page.reload();
+  await region(page, 'Nodes ready').getByText('? of 3').waitFor();
+  assert.equal(await page.locator('main .good').count(), 0, 'without an API, nothing is known to be well');
+  await page.unrouteAll({ behavior: 'wait' });
+  await group.call('green-token', 'DELETE', `/v1/clusters/${uuid}`);
+  await settle();
+});
+
 test('only its project and operators look into a cluster', async () => {
   const { uuid } = await group.call('blue-token', 'GET', '/v1/clusters/storefront');
   assert.equal((await group.call('reader-token', 'GET', `/console/clusters/${uuid}/inspection`)).failing_count, 1);

@@ -111,7 +111,7 @@ impl Attempt {
 fn describe(Inspection { failing, failing_count, .. }: &Inspection) -> String {
     let named = failing.iter().take(MAX_NAMED);
     let named =
-        Vec::from_iter(named.map(|one| format!("{:.63} {:.63}/{:.63}", one.kind, one.namespace, one.name)));
+        Vec::from_iter(named.map(|one| format!("{:.63} {:.63}/{:.253}", one.kind, one.namespace, one.name)));
     let more = match failing_count.saturating_sub(named.len() as u64) {
         0 => String::new(),
         rest => format!(" and {rest} more"),

@@ -8,7 +8,7 @@ import { kubeconfigAction, openChangeDialog, openHibernationDialog, openKeyRotat
 import { openDeleteDialog, openProtectionDialog } from './cluster-deletion.js';
 import { summaryTab } from './cluster-summary.js';
 import { CONTAINERS_MAX } from './containers.js';
-import { h, patch } from './dom.js';
+import { h } from './dom.js';
 import { count, words } from './format.js';
 import { InspectionLoader, failingCard } from './inspection.js';
 import { keepFresh } from './live.js';
@@ -16,7 +16,7 @@ import { openResizeDialog, resizable } from './node-groups.js';
 import { NODES_MAX, nodeCard } from './nodes.js';
 import { clusterProblem, failingBadge } from './problems.js';
 import { snapshotCard } from './snapshots.js';
-import { badge, button, clusterHref, emptyState, statusBadge } from './widgets.js';
+import { badge, button, clusterHref, drawPage, emptyState, statusBadge } from './widgets.js';
 import { loadWorkloads, workloadCard } from './workloads.js';
 
 /** @import { ClusterEvent, Operation } from './activity.js' */
@@ -145,7 +145,7 @@ export function clusterPage(uuid, session, signal) {
   /** Shows another tab, or a part that was read beside the page, without reading the rest again. */
   function redraw() {
     const shown = content.querySelector(':scope > .stack:not(:empty)');
-    if (last && shown) patch(shown, draw(last));
+    if (last && shown) drawPage(shown, draw(last));
   }
   /** Nova is asked once, and the page does not wait for it. Without its answer, only the capacity is missing. */
   async function loadFlavors() {

@@ -59,7 +59,7 @@ function tiles(data) {
   const snapshot = snapshots?.filter(({ status }) => status === 'READY').map(({ created_at }) => created_at).sort().at(-1);
   return h('div', { class: 'tiles' },
     tile('Version', cluster.coe_version ?? 'Unknown', features.upgrade ? badge('busy', 'Upgrade available') : features.coe, features.upgrade?.name),
-    nodes && tile('Nodes ready', h('a', { href: clusterHref(cluster.uuid, 'nodes') }, readiness(nodes)),
+    nodes && tile('Nodes ready', h('a', { href: clusterHref(cluster.uuid, 'nodes') }, readiness(data)),
       unready > 0 ? badge('warn', `${unready} not ready`) : `${count(cluster.master_count, 'master')} and ${count(cluster.node_count, 'worker')} requested`),
     requestTiles(data),
     snapshots && tile('Last snapshot', h('a', { href: clusterHref(cluster.uuid, 'snapshots') }, snapshot ? relativeTime(snapshot) : 'None')));

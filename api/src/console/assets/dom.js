@@ -16,8 +16,19 @@ export function h(tag, attributes = {}, ...children) {
     if (typeof value === 'function') element.onclick = () => void value();
     else if (value !== false && value != null) element.setAttribute(name, value === true ? '' : String(value));
   }
-  element.append(...toNodes(children));
+  const isName = tag === 'h1' || element.matches('.name, .word, .names');
+  element.append(...toNodes(isName ? children.flat().flatMap(withBreakPoints) : children));
   return element;
+}
+
+/**
+ * A browser breaks a line after a hyphen, but not after the other signs that separate the words of a name. A dot between digits is part of a version.
+ * @param {Child} child
+ * @returns {Child[]}
+ */
+function withBreakPoints(child) {
+  if (typeof child !== 'string') return [child];
+  return child.split(/(?<=[_/]|\.(?!\d))(?=\S)/).flatMap((part, index) => (index > 0 ? [document.createElement('wbr'), part] : [part]));
 }
 
 /**

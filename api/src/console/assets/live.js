@@ -1,9 +1,9 @@
 // Keeps pages current. Events from the watch only trigger a reload, so a lost event delays a page but never corrupts it.
 
 import { ApiError, Reader, STALE, open } from './api.js';
-import { h, patch } from './dom.js';
+import { h } from './dom.js';
 import { clockTime, errorText } from './format.js';
-import { emptyState, notice } from './widgets.js';
+import { drawPage, emptyState, notice } from './widgets.js';
 
 /** @typedef {{index: number, part: number, object: string, action: string, cluster: string | null, detail: string, at: string}} Change */
 /** @typedef {'connecting' | 'live' | 'polling' | 'unreachable'} Connection */
@@ -156,7 +156,7 @@ export async function keepFresh(target, signal, { load, view, relevant, interval
     }
     if (signal.aborted) return;
     const content = [h('div', { class: 'problem' }, problem), h('div', { class: 'stack' }, last ? view(last.data) : [])];
-    animate(() => patch(target, content));
+    animate(() => drawPage(target, content));
     target.ariaBusy = 'false';
     // However many events arrive, a slow page keeps the member busy for at most a third of the time.
     await sleep(Math.min(Math.max(PAUSE_MIN_MS, 2 * (performance.now() - began)), POLL_MS), signal);

@@ -7,7 +7,7 @@ import { containerPage } from './container-page.js';
 import { h, patch } from './dom.js';
 import { fleetPage } from './fleet.js';
 import { errorText } from './format.js';
-import { watch } from './live.js';
+import { announce, watch } from './live.js';
 import { logOut, showLogin } from './login.js';
 import { overview } from './overview.js';
 import { quotaPage } from './quotas.js';
@@ -98,6 +98,7 @@ function showConsole(session) {
   function route() {
     if (location.hash.length <= '#/'.length) history.replaceState(null, '', links[0]?.hash);
     const [path = '', ...query] = location.hash.slice(1).split('?');
+    document.querySelector('dialog')?.close();
     if (current?.path !== path) {
       current?.stop.abort();
       const stop = new AbortController();
@@ -105,7 +106,6 @@ function showConsole(session) {
       for (const link of links) link.ariaCurrent = link === active ? 'page' : null;
       document.title = active ? `${active.textContent} · Jeroboam` : 'Jeroboam';
       current = { path, stop, page: createPage(path, session, AbortSignal.any([signal, stop.signal])) };
-      document.querySelector('dialog')?.close();
       main.replaceChildren(...current.page.content);
       main.focus({ preventScroll: true });
     }
@@ -113,6 +113,12 @@ function showConsole(session) {
     scrollTo(0, 0);
   }
   addEventListener('hashchange', route, { signal });
+  // Tables choose their layout by the width. A phone's toolbar changes only the height.
+  let width = innerWidth;
+  addEventListener('resize', () => {
+    if (innerWidth !== width) announce();
+    width = innerWidth;
+  }, { signal });
   route();
 }
 

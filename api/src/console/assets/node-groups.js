@@ -7,6 +7,7 @@ import { given, pairsField, parsePairs, patchOf, textField } from './inputs.js';
 import { isBehind, usageMeter, versionCell } from './inspection.js';
 import { labelsField } from './labels.js';
 import { openPlanDialog } from './plan.js';
+import { isReadinessStale } from './problems.js';
 import { actions, button, field, listCard, statusBadge, table } from './widgets.js';
 
 /** @import { Cluster, ClusterNode, Features, NodeGroup } from './api.js' */
@@ -170,7 +171,7 @@ export function groupCard(data, flavors, { allowed, inProject }) {
   /** @type {(group: NodeGroup) => ClusterNode[] | undefined} */
   const existing = (group) => nodes?.filter((node) => groupName(node) === group.name);
   /** @param {NodeGroup} group */
-  const ready = (group) => existing(group)?.filter((node) => node.ready).length;
+  const ready = (group) => (isReadinessStale(cluster) ? undefined : existing(group)?.filter((node) => node.ready).length);
   /** @param {NodeGroup} group */
   const hasFailure = (group) => ready(group) !== existing(group)?.length;
   /** @param {NodeGroup} group */

@@ -4,6 +4,7 @@ import { h } from './dom.js';
 import { usageMeter, versionCell } from './inspection.js';
 import { groupName, resizable } from './node-groups.js';
 import { openPlanDialog } from './plan.js';
+import { isReadinessStale } from './problems.js';
 import { actions, badge, button, field, listCard, table } from './widgets.js';
 
 /** @import { ClusterNode, Session } from './api.js' */
@@ -46,9 +47,9 @@ export function openReplaceDialog({ cluster, groups = [] }, candidates) {
   });
 }
 
-/** @param {ClusterNode[]} nodes */
-export function readiness(nodes) {
-  return `${nodes.filter((node) => node.ready).length} of ${nodes.length === NODES_MAX ? 'the first ' : ''}${nodes.length}`;
+/** @param {ClusterData} data */
+export function readiness({ cluster, nodes = [] }) {
+  return `${isReadinessStale(cluster) ? '?' : nodes.filter((node) => node.ready).length} of ${nodes.length === NODES_MAX ? 'the first ' : ''}${nodes.length}`;
 }
 
 /**
@@ -61,11 +62,16 @@ export function nodeCard(data, allowed) {
   const uses = Map.groupBy(inspection?.found?.nodes ?? [], ({ name }) => name);
   /** @param {ClusterNode} node */
   const use = (node) => uses.get(node.name ?? '') ?? [];
-  return listCard('Nodes', nodes, Boolean(nodes?.length) && `${readiness(nodes ?? [])} ready`, (all) => table(unreadyFirst(all), (node) => node.uuid, [
+  /** @param {ClusterNode} node */
+  function state({ ready }) {
+    if (!ready) return badge('warn', 'Not ready');
+    return isReadinessStale(cluster) ? badge('neutral', 'Unknown') : badge('good', 'Ready');
+  }
+  return listCard('Nodes', nodes, Boolean(nodes?.length) && `${readiness(data)} ready`, (all) => table(unreadyFirst(all), (node) => node.uuid, [
     ['Name', (node) => h('span', { class: 'name' }, node.name)],
     ['Group', (node) => h('span', { class: 'word' }, node.nodegroup ?? node.role)],
     ['Address', (node) => node.address && h('code', { class: 'word' }, node.address)],
-    ['State', (node) => (node.ready ? badge('good', 'Ready') : badge('warn', 'Not ready'))],
+    ['State', state],
     uses.size > 0 && ['Version', (node) => versionCell(use(node), cluster.coe_version)],
     uses.size > 0 && ['CPU requested', (node) => usageMeter(use(node), 'millicores')],
     uses.size > 0 && ['Memory requested', (node) => usageMeter(use(node), 'memory_bytes')],

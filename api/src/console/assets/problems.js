@@ -49,6 +49,14 @@ export function findingOf({ findings }, code) {
 }
 
 /**
+ * Whether the nodes' readiness is only the last that the cluster's API has reported.
+ * @param {Cluster} cluster
+ */
+export function isReadinessStale(cluster) {
+  return findingOf(cluster, 'api-unavailable') !== undefined;
+}
+
+/**
  * Tells that something fails inside a cluster, which may be healthy itself.
  * @param {Cluster} cluster
  * @param {Outline} [outline]

@@ -1,10 +1,12 @@
 // Elements that several pages use.
 
-import { h } from './dom.js';
+import { h, patch } from './dom.js';
 import { ago, dateTime, errorText, uncolored, words } from './format.js';
 
 /** @import { Attributes, Child } from './dom.js' */
 /** @typedef {'good' | 'busy' | 'warn' | 'bad' | 'neutral'} Tone Each tone has a shape as well as a colour. */
+
+const PHONE_PX = 640;
 
 /** @type {[RegExp, Tone][]} */
 const TONES = [
@@ -95,7 +97,7 @@ export function chips(pairs) {
 
 /** @param {import('./api.js').Problem} problem */
 export function problemText({ cause, remedy }) {
-  return h('div', { class: 'diagnosis' }, h('p', {}, uncolored(cause)), h('p', { class: 'muted' }, h('b', {}, 'What to do: '), remedy));
+  return h('div', { class: 'diagnosis' }, h('p', { class: 'names' }, uncolored(cause)), h('p', { class: 'muted' }, h('b', {}, 'What to do: '), remedy));
 }
 
 /** @param {import('./api.js').Problem} problem */
@@ -142,7 +144,7 @@ export function actions(...buttons) {
 }
 
 /**
- * A column is left out if all of its cells are false. On a phone, each row is a block, whose cells are labelled by `data-label`.
+ * A column is left out if all of its cells are false. In a stacked table, each row is a block, whose cells are labelled by `data-label`.
  * @template Row
  * @param {Row[]} rows
  * @param {(row: Row) => string | number} key
@@ -154,7 +156,21 @@ export function table(rows, key, columns) {
   const head = h('tr', {}, shown.map(({ heading, attributes }) => h('th', { scope: 'col', ...attributes }, heading)));
   const body = rows.map((row, index) => h('tr', { 'data-key': key(row) }, shown.map(({ heading, cells }) =>
     h('td', { 'data-label': heading instanceof Node ? heading.textContent : heading }, cells[index] ?? '–'))));
-  return h('div', { class: 'scroll' }, h('table', {}, h('thead', {}, head), h('tbody', {}, body)));
+  return h('div', { class: 'scroll' }, h('table', { class: innerWidth < PHONE_PX && 'stacked' }, h('thead', {}, head), h('tbody', {}, body)));
+}
+
+/**
+ * Draws into a part of the page, and stacks each table whose columns turn out not to fit.
+ * @param {Element} parent
+ * @param {...(Child | Child[])} children
+ */
+export function drawPage(parent, ...children) {
+  const position = scrollY;
+  patch(parent, ...children);
+  const cut = [...parent.querySelectorAll('table')].filter((table) => table.offsetWidth > (table.parentElement?.offsetWidth ?? 0));
+  for (const table of cut) table.classList.add('stacked');
+  // The page was shorter while it was measured.
+  if (cut.length > 0) scrollTo(0, position);
 }
 
 /** @param {string | number} time */
