@@ -120,7 +120,9 @@ fn a_secret_comes_from_the_shell_or_an_env_file_and_is_never_shown() {
                 {PASSWORD: '${DB_PASSWORD}', TEXT: '$${DB_PASSWORD}'}}]}]";
     let run = |line: &str| tenant.command(line).env("DB_PASSWORD", "hunter2").output().unwrap();
 
-    tenant.save("version: 2\nclusters: [{name: apps, containers: [{name: db, image: db, environment: {A: a$$b}}]}]");
+    tenant.save(
+        "version: 2\nclusters: [{name: apps, containers: [{name: db, image: db, environment: {A: a$$b}}]}]",
+    );
     assert!(String::from_utf8_lossy(&run("apply -f f --plan").stderr).contains("A keeps both signs of $$"));
     tenant.save(file);
     assert!(String::from_utf8_lossy(&run("apply -f f --plan").stderr).contains("PASSWORD is taken as it is"));
