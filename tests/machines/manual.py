@@ -1,7 +1,8 @@
 """Runs the transcripts of the guides, which are their `console` blocks, as a tenant's shell.
 
-Each command must exit with 0, or with another status if it ends in `# refused`. The last line that its page shows must be in its output, apart
-from numbers and IDs. With JEROBOAM_PAGES=write, the pages get the real output instead. MANUAL_PAGES selects pages, such as `keys.md deletion.md`.
+Each command must exit with 0, or with another status if it ends in `# refused`. The last line that its page shows must be in its output,
+apart from numbers and IDs. With JEROBOAM_PAGES=write, the pages get the real output instead. MANUAL_PAGES selects pages, such as
+`keys.md deletion.md`.
 """
 
 import os
@@ -9,6 +10,7 @@ import re
 import shutil
 import subprocess
 from dataclasses import dataclass, field
+from itertools import groupby
 from pathlib import Path
 
 from cloud import MEMBERS, OPERATION_TIMEOUT_S, ROOT, WORK, Tenant, log
@@ -17,8 +19,9 @@ GUIDES = ROOT / "docs/guide"
 BLOCK = re.compile(r"^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 UUID = re.compile(r"[0-9a-f]{8}-?(?:[0-9a-f]{4}-?){3}[0-9a-f]{12}")
 END_MARK = "end of a command, with the status"
-# A longer output is shown without its middle.
-SHOWN_FIRST, SHOWN_LAST = 6, 12
+PROGRESS = re.compile(r"[\d-]+T[\d:]+Z  |node \S+: \w+$")
+END_OF_LIFE = re.compile(r"(node group \S+: )?Kubernetes \S+ reached its end of life.*?later minor version(; )?")
+EMPTY_WARNING = re.compile(r"jeroboam: warning:( cluster \S+:)?")
 HOME = WORK / "manual"
 demo, admin = Tenant("demo"), Tenant("admin")
 
@@ -54,7 +57,7 @@ def execute(page: Path, commands: list[Command]) -> list[list[str]]:
     directory = HOME / page.stem
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True)
-    variables = {"OS_CLOUD": demo.name, "HOME": str(HOME), "PATH": f"{MEMBERS}:{os.environ['PATH']}"}
+    variables = {"OS_CLOUD": demo.name, "HOME": str(HOME), "SHELL": "/bin/bash", "PATH": f"{MEMBERS}:{os.environ['PATH']}"}
     result = subprocess.run(
         ["bash", "-c", "\n".join(script)],
         cwd=directory,
@@ -67,16 +70,27 @@ def execute(page: Path, commands: list[Command]) -> list[list[str]]:
     )
     outputs = re.split(f"{END_MARK} \\d+\n", result.stdout.replace(str(HOME), "~"))[:-1]
     assert result.returncode == 0, f"{page.name}: {commands[max(len(outputs), 1) - 1].lines[0]}\n{result.stdout}"
-    return [[line.rstrip() for line in output.strip("\n").splitlines()] for output in outputs]
+    return [without_end_of_life(output.strip("\n").splitlines()) for output in outputs]
+
+
+def without_end_of_life(lines: list[str]) -> list[str]:
+    """The test cloud's images are older than those that a reader uses. One line may have several warnings."""
+    cut = (END_OF_LIFE.sub("", line).rstrip() for line in lines if not ("cluster.warning" in line and END_OF_LIFE.search(line)))
+    return [line.removesuffix(";") for line in cut if not EMPTY_WARNING.fullmatch(line)]
 
 
 def shape(line: str) -> str:
     """Masks what differs between runs."""
-    return " ".join(re.sub(r"\d+", "0", UUID.sub("ID", line)).split())
+    return " ".join(re.sub(r"(\d+[dhms])+\b|\d+", "0", UUID.sub("ID", line)).split())
 
 
 def shortened(lines: list[str]) -> list[str]:
-    return lines if len(lines) <= SHOWN_FIRST + SHOWN_LAST + 1 else [*lines[:SHOWN_FIRST], "…", *lines[-SHOWN_LAST:]]
+    """Keeps the first and the last line of each run of progress."""
+    kept: list[str] = []
+    for is_progress, each in groupby(lines, lambda line: bool(PROGRESS.match(line))):
+        run = list(each)
+        kept += [run[0], "…", run[-1]] if is_progress and len(run) > 3 else run
+    return kept
 
 
 def follow(page: Path) -> None:
@@ -104,8 +118,13 @@ def pages() -> list[Path]:
 
 
 def transcripts() -> None:
+    """Each guide's commands work, and print what the guide shows."""
     if not admin.api.compute.find_flavor("node-large"):
         admin.api.compute.create_flavor(name="node-large", ram=3072, vcpus=3, disk=10)
+    # Lists would show the templates of earlier steps.
+    for template in demo.magnum("GET", "/clustertemplates")["clustertemplates"]:
+        if not template["public"]:
+            demo.magnum("DELETE", f"/clustertemplates/{template['uuid']}")
     for version, image in (("v1.34.0", "kubernetes"), ("v1.34.3", "kubernetes-next")):
         admin.template(f"kubernetes-{version}", image, "--public", "--labels", "etcd_volume_size=1")
     for page in pages():
