@@ -11,7 +11,7 @@ from keystoneauth1.exceptions import Conflict
 import keys
 import lived_in
 import members
-from cloud import MEMBERS, Cluster, Json, Tenant, etcd_members, eventually, log, run
+from cloud import MEMBERS, Cluster, Json, Tenant, etcd_members, eventually, log, machines, run
 from maintenance import as_planned, nodes
 from workloads import Availability, deploy_web, pod
 
@@ -25,10 +25,14 @@ def jeroboam(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([MEMBERS / "jeroboam", *arguments], env=variables, capture_output=True, text=True, timeout=600)
 
 
+def last_operation(cluster: Cluster, kind: str) -> Json:
+    operations = demo.magnum("GET", f"/clusters/{cluster.name}/operations")["operations"]
+    return next(found for found in operations if found["kind"] == kind)
+
+
 def seconds(cluster: Cluster, kind: str) -> float:
     """The duration of the last operation of this kind."""
-    operations = demo.magnum("GET", f"/clusters/{cluster.name}/operations")["operations"]
-    last = next(found for found in operations if found["kind"] == kind)
+    last = last_operation(cluster, kind)
     return round((last["ended_ms"] - last["accepted_ms"]) / 1000)
 
 
@@ -223,6 +227,23 @@ def hibernate_three() -> None:
     sleep_and_wake(office)
 
 
+def wake_despite_a_loss() -> None:
+    """Two masters wake the cluster, although the third is deleted once it has its script. A retry restores etcd's three members."""
+    identity = office.get("deployment", "shop")["metadata"]["uid"]
+    act(office, "hibernate")
+    demo.magnum("POST", f"/clusters/{office.name}/actions/wake")
+    prefix = f"jeroboam-{office.show()['uuid']}-master-0"
+    server = eventually("the first master", lambda: next(demo.api.compute.servers(name=prefix), None))
+    eventually("its script", lambda: machines("exec", server.id, "grep", "^FOUNDERS=.", "/etc/jeroboam/setup"))
+    demo.api.compute.delete_server(server)
+    assert "hibernation" not in office.wait("UPDATE_FAILED")
+    assert eventually("the API", lambda: office.get("deployment", "shop"))["metadata"]["uid"] == identity
+    retried = jeroboam("cluster", "operation", "retry", last_operation(office, "cluster.wake")["operation"], "--wait")
+    assert retried.returncode == 0, retried
+    assert len(eventually("etcd", lambda: etcd_members(office))) == 3
+    office.wait_healthy()
+
+
 def delete_office() -> None:
     """Deletes that cluster with its persistent volume.
 
@@ -302,6 +323,7 @@ STEPS = [
     upgrade_at_full_quota,
     rotate_three,
     hibernate_three,
+    wake_despite_a_loss,
     delete_office,
     create_studio,
     rotate_one,

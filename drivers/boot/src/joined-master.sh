@@ -1,7 +1,7 @@
 
 # A master of the driver `openstack`. The owner lets one master boot at a time, and sets $START: `init` for the first, `join` for the others
 # and their successors, `restore` for the successor of an only master, whose etcd data is on its volume, and `snapshot` for the first
-# master of a restore.
+# master of a restore. Only the founders of a wake-up boot together, all with `snapshot`.
 # shellcheck shell=bash disable=SC2154,SC2153,SC2034 # common.sh and the node's settings define and use these variables
 
 # A service: a new trust arrives in a Secret. systemd restarts it when the watch ends.
@@ -120,6 +120,7 @@ start_control_plane() {
     restore) resume_control_plane ;;
     snapshot)
         restore_snapshot
+        await_earlier_founders
         resume_control_plane
         ;;
     esac

@@ -61,17 +61,29 @@ finalize_kubelet() {
 
 api_is_live() { kubectl --request-timeout 5s --server "https://$ADDRESS:$API_PORT" get --raw /livez; }
 
-# The data still has the Leases of the former masters, and this master would wait 15 s for them to expire. No other master runs on this data.
-# If a webhook refuses the deletion, that wait is all that it costs.
+# The data still has the Leases of the former masters, and this master would wait 15 s for them to expire. If a webhook refuses the write, that
+# wait is all that it costs.
 release_former_leases() {
-    kubectl --request-timeout 3s --server "https://$ADDRESS:$API_PORT" -n kube-system delete lease kube-controller-manager kube-scheduler \
-        --ignore-not-found --wait=false || true
+    local request=(kubectl --request-timeout 3s --server "https://$ADDRESS:$API_PORT" -n kube-system) lease version latest
+    if [ -z "$FOUNDERS" ]; then
+        # No other master runs on this data.
+        "${request[@]}" delete lease kube-controller-manager kube-scheduler --ignore-not-found --wait=false || true
+        return 0
+    fi
+    # Another founder may hold one already. The restore has raised the revision, so only a former master's is that far behind.
+    latest=$("${request[@]}" get --raw '/api/v1/namespaces?limit=1' | grep -o '"resourceVersion":"[0-9]*' | sed -n '1s/.*"//p') || return 0
+    for lease in kube-controller-manager kube-scheduler; do
+        version=$("${request[@]}" get lease "$lease" -o 'jsonpath={.metadata.resourceVersion}') || continue
+        [ $((latest - version)) -ge "$FOUNDED_MS" ] || continue
+        "${request[@]}" patch lease "$lease" --type merge \
+            -p "{\"metadata\": {\"resourceVersion\": \"$version\"}, \"spec\": {\"holderIdentity\": \"\"}}" || true
+    done
 }
 
 # Starts the control plane on the data in /var/lib/etcd.
 resume_control_plane() {
     # Starting an existing cluster empty would hide the loss.
-    [ -d /var/lib/etcd/member ] || fail "the only master has lost its etcd data"
+    [ -d /var/lib/etcd/member ] || fail "this master has lost its etcd data"
     start_watching_roles
     # Since 1.34.8, the phase wait-control-plane also writes a ClusterRoleBinding.
     run_kubeadm init --config "$folder/init.yaml" --skip-phases \

@@ -139,6 +139,8 @@ pub(crate) enum Action {
     Webhook,
     /// The images of servers that start meanwhile give nodes that become ready, but run no pod.
     Podless,
+    /// The first, the last, or two of the masters that restore a snapshot together die before they start etcd.
+    FoundersDie,
     /// The cloud refuses to delete ports, volumes, or floating IPs.
     RefuseDeletions,
     LockMaster,

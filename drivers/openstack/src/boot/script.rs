@@ -16,7 +16,7 @@ use crate::{
         control_plane, inherited,
     },
     kubernetes::trust,
-    records::{config::Config, key_sets::KeySets, keys, slot::Slot, state::State},
+    records::{config::Config, founding::Founders, key_sets::KeySets, keys, slot::Slot, state::State},
 };
 
 /// The facts about its image that a node has reported.
@@ -177,7 +177,7 @@ fn master_files(
     if let Some(template) = keepalived::configuration(config, slot, endpoint) {
         files.push(NodeFile::new("keepalived.template", template));
     }
-    if state.restoring().is_some() {
+    if state.restore_for(slot).is_some() {
         files.push(NodeFile::new("restore.yaml", kubeadm.restore()?));
     }
     Ok(files)
@@ -188,7 +188,7 @@ fn master_files(
 fn start(state: &State, slot: &Slot) -> &'static str {
     if !state.head.initialized {
         "init"
-    } else if state.restoring().is_some() {
+    } else if state.restore_for(slot).is_some() {
         "snapshot"
     } else if state.is_permanent(slot) {
         "restore"
@@ -206,6 +206,7 @@ fn inherited_labels(config: &Config, slot: &Slot) -> Vec<String> {
 fn node_settings(state: &State, config: &Config, slot: &Slot) -> Vec<(&'static str, String)> {
     let masters = Vec::from_iter(state.masters().filter_map(|master| master.addresses.fixed.clone()));
     let predecessors = Vec::from_iter(state.stale_members());
+    let founders = state.founders_with(slot);
     let proxies = &config.proxies;
     let ipv6 = config.dual_stack.as_ref();
     let no_proxy = match ipv6 {
@@ -220,7 +221,9 @@ fn node_settings(state: &State, config: &Config, slot: &Slot) -> Vec<(&'static s
         ("ADDRESS", slot.addresses.fixed.clone().unwrap_or_default()),
         ("VOLUME", slot.volume.clone().unwrap_or_default()),
         ("START", start(state, slot).to_owned()),
-        ("SNAPSHOT_PARTS", state.restoring().map_or(0, |restore| restore.parts).to_string()),
+        ("SNAPSHOT_PARTS", state.restore_for(slot).map_or(0, |restore| restore.parts).to_string()),
+        ("FOUNDERS", founders.map(Founders::initial_cluster).unwrap_or_default()),
+        ("FOUNDED_MS", founders.map(|founders| founders.wall_ms.to_string()).unwrap_or_default()),
         ("PREDECESSORS", predecessors.join(" ")),
         ("MASTERS", masters.join(" ")),
         ("BALANCER", api_host(config, &state.head.balancer).to_owned()),

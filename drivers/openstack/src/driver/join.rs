@@ -23,6 +23,7 @@ use crate::{
     boot::{rehearsal, script, script::Image},
     masters::{phase, phase::Phase},
     records::{
+        head::Restore,
         rows,
         rows::{CONFIG, HEAD},
         slot::{Boot, MASTERS, Slot},
@@ -64,7 +65,7 @@ pub(crate) async fn respond(
         if token.claim.is_none() || !slot.is_master() {
             return Ok(JoinOutcome::Denied.into());
         }
-        return send_part(driver, desired, &state, &request.token, part).await;
+        return send_part(driver, desired, state.restore_for(slot), &request.token, part).await;
     }
 
     let (reported, response) = handle(driver.settings(), desired, &state, slot, &token, request).await?;
@@ -151,11 +152,11 @@ async fn handle(
 async fn send_part(
     driver: &OpenStack,
     desired: &DesiredCluster,
-    state: &State,
+    restore: Option<&Restore>,
     token: &str,
     part: u32,
 ) -> Result<JoinResponse, Error> {
-    let restore = state.restoring().filter(|restore| part < restore.parts);
+    let restore = restore.filter(|restore| part < restore.parts);
     let Some((restore, objects)) = restore.zip(driver.objects.as_ref()) else {
         return Ok(JoinOutcome::Denied.into());
     };
@@ -206,9 +207,19 @@ fn is_due(state: &State, slot: &Slot) -> bool {
         // It must not join the state that a restore is discarding.
         return state.restoring().is_none();
     }
+    if !Phase::of(state, slot).admits_script() || state.awaits_founders() {
+        return false;
+    }
+    if state.founders_with(slot).is_some() {
+        return true;
+    }
+    let is_founding = |other: &Slot| other.boot == Boot::Waiting && state.founders_with(other).is_some();
+    if state.pending_founders().is_some() || state.masters().any(is_founding) {
+        return false;
+    }
     // etcd admits one new member at a time, and only the first master starts it.
     let goes_first = |other: &Slot| other.id < slot.id && (other.boot == Boot::Waiting || state.lacks_etcd());
-    Phase::of(state, slot).admits_script() && !state.masters().any(goes_first)
+    !state.masters().any(goes_first)
 }
 
 /// Whether a node stands beside the master that it succeeds, and has yet to show that it runs pods.

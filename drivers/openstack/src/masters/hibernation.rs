@@ -1,6 +1,7 @@
 //! Gives up all masters without successors, and later starts those.
 //!
-//! A single master with a volume for etcd wakes from that volume. All others wake from a snapshot.
+//! A single master with a volume for etcd wakes from that volume. All others wake from a snapshot, which
+//! several masters [restore together](crate::records::founding) if they can.
 
 use drivers_core::Error;
 use model::{operation::RestoreTarget, snapshot::Snapshot};
@@ -15,7 +16,7 @@ use super::{
 use crate::{
     base::errors::failed,
     owner::OwnedCluster,
-    records::{groups, head::Sleep, slot::Slot, state::State},
+    records::{founding::Founding, groups, head::Sleep, slot::Slot, state::State},
 };
 
 /// Returns the only master, if etcd's data outlives its server.
@@ -80,13 +81,26 @@ pub(crate) async fn start(owned: &mut OwnedCluster<'_>, snapshot: Option<&Snapsh
         let reason = "cannot wake: etcd's volume has been deleted, and the hibernation has no snapshot";
         return Err(Error::Refused(reason.to_owned()));
     };
+    let is_first_attempt = owned.state.restoring().is_none();
     restore::begin(owned, RestoreTarget { snapshot, zone: None }).await?;
+    // A single master needs no other to succeed, so it goes first wherever a failure is likely.
+    let starts_together =
+        is_first_attempt && owned.state.masters().count() > 1 && owned.state.masters().all(is_unchanged);
     // All workers and pods are new anyway.
     if let Some(restore) = &mut owned.state.head.restore {
         restore.has_stale_workers = false;
         restore.is_unfinished = false;
+        restore.founding = starts_together.then_some(Founding::Awaited { since_ms: None });
     }
     Ok(())
+}
+
+/// Whether a master has booted with this definition before. Only then does the snapshot have its kubeadm
+/// configuration, which founders do not upload.
+fn is_unchanged(slot: &Slot) -> bool {
+    let Some(Slot { machine: last, .. }) = slot.last_booted() else { return false };
+    let next = &slot.machine;
+    last.node.image == next.node.image && last.kube_tag == next.kube_tag && last.definition == next.definition
 }
 
 /// Whether etcd's volume still has the data. It is attached to nothing, so its user may have deleted it.

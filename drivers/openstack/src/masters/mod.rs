@@ -34,7 +34,8 @@
 //!   So between steps 5 and 6 the successor is `AwaitingExpulsions`, until the owner has looked for those and
 //!   has recorded them as `Expelled` (`membership`). The successor then removes them before it joins.
 //! * A `restore` takes all masters through steps 2 to 7 together. It needs no quorum.
-//! * A `hibernation` does the same, with a pause between the deletion of the old servers and step 3.
+//! * A `hibernation` does the same, with a pause between the deletion of the old servers and step 3. Its
+//!   successors may [start etcd together](crate::records::founding) instead of joining.
 
 pub(crate) mod hibernation;
 pub(crate) mod membership;

@@ -54,6 +54,7 @@ pub(crate) async fn begin(owned: &mut OwnedCluster<'_>, target: RestoreTarget<'_
         prefix: store::prefix(snapshot, snapshot.attempts),
         parts: snapshot.contents.as_ref().map_or(0, |contents| contents.parts),
         is_pending: true,
+        founding: None,
         has_stale_workers: true,
         is_unfinished: true,
     });

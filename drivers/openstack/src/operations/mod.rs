@@ -92,6 +92,7 @@ pub(crate) async fn run(
     if let Err(error) = Box::pin(membership::admit_successors(&mut owned)).await {
         owned.state.head.objection = Some(error.to_string());
     }
+    owned.choose_founders()?;
     exempt_booting_nodes(&owned).await;
     let poll_after = pass_if_due(&mut owned, purpose).await?;
 

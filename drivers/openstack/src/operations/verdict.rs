@@ -29,7 +29,7 @@ pub(crate) fn of(state: &State) -> Verdict {
     }
 }
 
-/// A failed node ends the operation only after the others have finished, unless it is the first master.
+/// A failed node ends the operation only after the others have finished, unless etcd cannot start without it.
 fn of_nodes(state: &State) -> Verdict {
     let head = &state.head;
     if head.settled_ms.is_none() {
@@ -40,13 +40,23 @@ fn of_nodes(state: &State) -> Verdict {
         return Verdict::Working(waiting);
     }
     let own = Vec::from_iter(state.slots.values().filter(|slot| slot.operation == head.operation));
-    let is_hopeless = state.lacks_etcd() && state.masters().next().is_some_and(Slot::has_failed);
+    let is_hopeless = match state.pending_founders() {
+        Some(founders) => !founders.have_majority(state, |slot| !slot.has_failed()),
+        None => state.lacks_etcd() && state.masters().next().is_some_and(Slot::has_failed),
+    };
     let booting = describe_booting(state, &own);
     if !booting.is_empty() && !is_hopeless {
         return Verdict::Working(format!("waiting for nodes to boot: {booting}"));
     }
     let failures = describe_failures(&own);
-    if failures.is_empty() { Verdict::Done } else { Verdict::Failed(failures) }
+    if !failures.is_empty() {
+        return Verdict::Failed(failures);
+    }
+    // The lost founders have new servers, which cannot take their places.
+    if is_hopeless && state.pending_founders().is_some() {
+        return Verdict::Failed("most masters have lost their servers while they started etcd".to_owned());
+    }
+    Verdict::Done
 }
 
 fn describe_booting(state: &State, slots: &[&Slot]) -> String {

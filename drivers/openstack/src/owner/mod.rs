@@ -86,6 +86,12 @@ impl<'a> OwnedCluster<'a> {
         Ok(())
     }
 
+    pub(crate) fn choose_founders(&mut self) -> Result<(), Error> {
+        let wall_ms = self.desired.ledger.store()?.wall_ms();
+        self.state.choose_founders(self.now_ms, wall_ms);
+        Ok(())
+    }
+
     pub(crate) fn reconciler(&self) -> Reconciler<'_> {
         Reconciler::new(&self.session, &self.uuid)
     }

@@ -7,7 +7,7 @@ use infrastructure::{Addresses, spec::Flavor};
 use model::cluster::finding::Code;
 use serde::{Deserialize, Serialize};
 
-use super::{errand::Errand, rotation::Rotation};
+use super::{errand::Errand, founding::Founding, rotation::Rotation};
 
 pub(crate) const BALANCER: &str = Code::BalancerBroken.part();
 pub(crate) const ADDRESS: &str = Code::AddressReleased.part();
@@ -216,8 +216,11 @@ pub(crate) struct Restore {
     /// The start of the names of the snapshot's objects, and their number.
     pub prefix: String,
     pub parts: u32,
-    /// Whether the first master has yet to start from the snapshot.
+    /// Whether the first master, or a majority of the founders, has yet to start from the snapshot.
     pub is_pending: bool,
+    /// Absent if the first master starts alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub founding: Option<Founding>,
     /// Whether the workers that the snapshot lacks have yet to be replaced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_stale_workers: bool,

@@ -9,6 +9,7 @@
 pub(crate) mod config;
 pub(crate) mod describe;
 pub(crate) mod errand;
+pub(crate) mod founding;
 pub(crate) mod groups;
 pub(crate) mod head;
 pub(crate) mod key_sets;

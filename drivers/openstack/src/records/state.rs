@@ -108,6 +108,10 @@ impl State {
 
     /// A master that has booted has removed its predecessors from etcd, or started the first member.
     fn complete_replacements(&mut self) {
+        // Until then, etcd depends on a master that the rule for replacements does not count.
+        if self.pending_founders().is_some_and(|founders| !founders.have_majority(self, Slot::has_booted)) {
+            return;
+        }
         for slot in self.slots.values_mut() {
             if !slot.is_master() || slot.boot != Boot::Up || slot.overlap().is_some() {
                 continue;
@@ -156,9 +160,17 @@ impl State {
         slot.is_master() && slot.has_failed() && slot.operation != self.head.operation
     }
 
-    /// Returns the restore that waits for the first master.
+    /// Returns the restore that waits for its first masters.
     pub(crate) fn restoring(&self) -> Option<&Restore> {
         self.head.restore.as_ref().filter(|restore| restore.is_pending)
+    }
+
+    /// Returns the restore from whose snapshot this master starts. A founder may be slower than the majority.
+    pub(crate) fn restore_for(&self, slot: &Slot) -> Option<&Restore> {
+        match self.founders_with(slot) {
+            Some(_) => self.head.restore.as_ref(),
+            None => self.restoring(),
+        }
     }
 
     /// Whether no etcd runs that a master could join.

@@ -237,6 +237,7 @@ fn is_unfinished(state: &State, now_ms: u64) -> bool {
 async fn finish_work(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
     recovery::end_overlaps(owned).await?;
     overdue::judge(owned).await;
+    owned.choose_founders()?;
     if let Err(error) = Box::pin(membership::admit_successors(owned)).await {
         tracing::debug!(cluster = %owned.uuid, %error, "a new master has to wait for the next round");
     }

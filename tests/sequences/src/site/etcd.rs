@@ -46,6 +46,8 @@ pub(crate) struct Etcd {
     /// The bytes of a snapshot are its index in this list.
     snapshots: Vec<Snapshot>,
     space: Space,
+    /// The token of the masters that have last restored a snapshot together.
+    founding: String,
 }
 
 impl Etcd {
@@ -88,6 +90,12 @@ impl Etcd {
         }
         Some(json!({}))
     }
+}
+
+/// Returns the addresses in a founder's `--initial-cluster`.
+fn founders(guest: &Guest) -> impl Iterator<Item = String> {
+    let peers = guest.setting("FOUNDERS").split(',');
+    peers.filter_map(|peer| Some(peer.split_once("https://")?.1.strip_suffix(":2380")?.to_owned()))
 }
 
 impl Site {
@@ -169,6 +177,7 @@ impl Site {
         }) {
             self.violate(format!("invariant 1, two servers write to etcd's volume: {}", guest.name));
         }
+        let founding = guest.setting("FOUNDED_MS");
         match guest.setting("START") {
             "init" if !self.etcd.members.is_empty() => {
                 self.violate(format!("invariant 1, an empty etcd was started: {}", guest.name))
@@ -181,7 +190,17 @@ impl Site {
                     .get(&guest.address)
                     .is_none_or(|(_, own)| own.is_empty() || own != volume) =>
             {
-                return Err("the only master has lost its etcd data".to_owned());
+                return Err("this master has lost its etcd data".to_owned());
+            }
+            "snapshot" if !founding.is_empty() && founding == self.etcd.founding => {
+                snapshot.ok_or("the snapshot is damaged")?;
+                match self.etcd.members.get(&guest.address) {
+                    None => return Err("etcd has removed this member".to_owned()),
+                    Some((server, _)) if server.is_empty() || *server == guest.server => {}
+                    Some(_) => {
+                        self.violate(format!("invariant 1, two servers are one member: {}", guest.name))
+                    }
+                }
             }
             "snapshot" => {
                 let snapshot = snapshot.and_then(|index| self.etcd.snapshots.get(index));
@@ -193,9 +212,12 @@ impl Site {
                 self.etcd.minor = snapshot.minor;
                 self.etcd.secrets_keys = snapshot.secrets_keys;
                 self.kubernetes.compact();
-                self.etcd.members.clear();
+                self.etcd.members = founders(guest).map(|address| (address, Default::default())).collect();
+                founding.clone_into(&mut self.etcd.founding);
                 self.etcd.space = Space::default();
-                self.forget_masters();
+                if founding.is_empty() {
+                    self.forget_masters();
+                }
             }
             _ => {}
         }
@@ -209,6 +231,9 @@ impl Site {
         let minors =
             self.etcd.members.values().filter_map(|(server, _)| self.guests.get(server)).map(Guest::minor);
         self.etcd.minor = minors.min().unwrap_or_default().to_owned();
+        if !founding.is_empty() && !self.has_quorum() {
+            return Err("the API server does not start without etcd's quorum".to_owned());
+        }
         Ok(())
     }
 

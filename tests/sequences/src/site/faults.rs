@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use testkit::backend::cloud::{Fault, Quirk, Service};
 
-use super::{Site, network::USER_MEMBER, text};
+use super::{Site, network::USER_MEMBER, nodes::Guest, text};
 use crate::sequence::Action;
 
 impl Site {
@@ -28,6 +28,7 @@ impl Site {
                     .for_each(|flavor| flavor["no_host"] = (!used.contains(&flavor["id"])).into());
             }
             Action::ZoneFull => drop(self.cloud.zones.insert(super::ZONES[choice % 3], false)),
+            Action::FoundersDie => self.founders_fate = choice,
             Action::ZoneDies => self.stop_zone(super::ZONES[choice % 3]),
             Action::NovaDown => self.cloud.faults.inject(Service::Nova, outage),
             Action::NeutronDown => self.cloud.faults.inject(Service::Neutron, outage),
@@ -153,6 +154,20 @@ impl Site {
             }
         }
         Some(())
+    }
+
+    /// Returns whether `FoundersDie` has stopped this guest. It hangs, or a user deletes its server.
+    pub(super) fn strike_founder(&mut self, guest: &Guest) -> bool {
+        let victims: &[&str] = [&["0"][..], &["2"], &["0", "1"]][self.founders_fate % 3];
+        let is_victim = !guest.setting("FOUNDERS").is_empty() && victims.contains(&guest.setting("NUMBER"));
+        if !is_victim || !self.faults.contains(&Action::FoundersDie) {
+            return false;
+        }
+        self.guests.entry(guest.server.clone()).and_modify(Guest::stop);
+        if self.founders_fate >= 3 {
+            self.cloud.destroy("servers", &guest.server);
+        }
+        true
     }
 
     fn set_balancer_status(&mut self, from: &[&str], to: &str) {

@@ -77,6 +77,8 @@ pub(crate) struct Site {
     pub needed_workers: usize,
     /// The collection whose deletions `RefuseDeletions` concerns.
     undeletable: &'static str,
+    /// The choice of `FoundersDie`.
+    founders_fate: usize,
     edits: Vec<Edit>,
     /// Whether the owner has read kubeadm's objects. It restores only those that it has seen.
     pub has_shown_objects: bool,
@@ -158,6 +160,7 @@ impl SharedSite {
             adoption: None,
             needed_workers: 0,
             undeletable: "",
+            founders_fate: 0,
             edits: Vec::new(),
             has_shown_objects: false,
             changes: 0,

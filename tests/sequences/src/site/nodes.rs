@@ -380,6 +380,9 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
         {
             continue;
         }
+        if guest.phase == Phase::Booting(0) && site.lock().strike_founder(&guest) {
+            continue;
+        }
         let response = match &guest.phase {
             Phase::Fetching => Some(guest.send(member, json!({"kubeadm_version": guest.version})).await?),
             Phase::Reporting(result) => Some(
