@@ -1,13 +1,14 @@
 //! Inspects what runs in one cluster, for its console page and for the finding `workloads-failing`.
 //!
-//! An inspection lists every pod, so all callers share the last one, and only one runs at a time.
+//! An inspection lists every pod, so all callers share the last one, and only one runs at a time. A
+//! poll never waits for one: it takes the last verdict, and starts the next inspection beside itself.
 
 use std::{sync::Arc, time::Duration};
 
 use drivers_core::{Engine, Error, limit};
 use model::{cluster::finding::Code, peer::inspection::Inspection};
 use tokio::{
-    sync::Mutex,
+    sync::{Mutex, watch},
     time::{Instant, timeout},
 };
 
@@ -26,10 +27,12 @@ const MAX_NAMED: usize = 3;
 #[derive(Debug)]
 pub(crate) struct Inspector {
     created: Instant,
-    last: Mutex<Option<Attempt>>,
+    /// Held during an inspection.
+    turn: Mutex<()>,
+    last: watch::Sender<Option<Attempt>>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Attempt {
     ended: Instant,
     /// `None` if the engine has nothing to inspect.
@@ -49,7 +52,7 @@ pub(crate) enum Verdict {
 
 impl Inspector {
     pub(crate) fn new() -> Self {
-        Self { created: Instant::now(), last: Mutex::new(None) }
+        Self { created: Instant::now(), turn: Mutex::new(()), last: watch::Sender::new(None) }
     }
 
     /// Returns a fresh inspection for a user, and whether it has changed the verdict.
@@ -57,33 +60,45 @@ impl Inspector {
         &self,
         engine: &dyn Engine,
     ) -> Result<(Option<Arc<Inspection>>, bool), Error> {
-        let mut last = self.last.lock().await;
-        if let Some(attempt) = last.as_ref().filter(|attempt| attempt.ended.elapsed() < FRESH) {
-            return Ok((attempt.result.clone()?, false));
-        }
-        let attempt = Attempt::make(engine, last.as_ref()).await;
-        let has_changed = last.as_ref().is_none_or(|before| before.verdict != attempt.verdict);
-        Ok((last.insert(attempt).result.clone()?, has_changed))
+        let before = self.verdict();
+        let attempt = self.attempt(engine, FRESH).await;
+        Ok((attempt.result?, attempt.verdict != before))
     }
 
-    /// Returns the verdict for a poll. If it is given an `engine`, it first makes an inspection that is due.
+    /// Makes an inspection, and returns whether a finding has begun, changed or ended.
+    pub(crate) async fn refresh(&self, engine: &dyn Engine) -> bool {
+        let before = self.verdict();
+        let after = self.attempt(engine, Duration::ZERO).await.verdict;
+        // Most first verdicts are this one, and it can wait for the next poll.
+        before != after && (before, after) != (Verdict::Pending, Verdict::Well)
+    }
+
+    /// Returns the last attempt if it is younger than `max_age`, and otherwise makes one.
+    async fn attempt(&self, engine: &dyn Engine, max_age: Duration) -> Attempt {
+        let _turn = self.turn.lock().await;
+        let attempt = match self.last_attempt() {
+            Some(last) if last.ended.elapsed() < max_age => return last,
+            last => Attempt::make(engine, last.as_ref()).await,
+        };
+        self.last.send_replace(Some(attempt.clone()));
+        attempt
+    }
+
+    fn last_attempt(&self) -> Option<Attempt> {
+        self.last.borrow().clone()
+    }
+
     /// `first_delay` keeps a new owner from inspecting all its clusters at once.
-    pub(crate) async fn verdict(
-        &self,
-        engine: Option<&dyn Engine>,
-        interval: Duration,
-        first_delay: Duration,
-    ) -> Verdict {
-        let mut last = self.last.lock().await;
-        let is_due = match &*last {
+    pub(crate) fn is_due(&self, interval: Duration, first_delay: Duration) -> bool {
+        match &*self.last.borrow() {
             None => self.created.elapsed() >= first_delay,
             Some(Attempt { ended, result: Ok(_), verdict: Verdict::Well }) => ended.elapsed() >= interval,
             Some(Attempt { ended, .. }) => ended.elapsed() >= interval / URGENCY,
-        };
-        if is_due && let Some(engine) = engine {
-            *last = Some(Attempt::make(engine, last.as_ref()).await);
         }
-        last.as_ref().map_or(Verdict::Pending, |attempt| attempt.verdict.clone())
+    }
+
+    pub(crate) fn verdict(&self) -> Verdict {
+        self.last.borrow().as_ref().map_or(Verdict::Pending, |attempt| attempt.verdict.clone())
     }
 }
 
@@ -161,8 +176,10 @@ mod tests {
             (60, "Well"),
         ] {
             advance(Duration::from_secs(seconds)).await;
-            let verdict =
-                inspector.verdict(Some(&engine), Duration::from_secs(300), Duration::from_secs(200)).await;
+            if inspector.is_due(Duration::from_secs(300), Duration::from_secs(200)) {
+                inspector.refresh(&engine).await;
+            }
+            let verdict = inspector.verdict();
             assert!(format!("{verdict:?}").contains(expected), "{verdict:?} instead of {expected}");
         }
         assert_eq!(inspector.inspect(&engine).await, Ok((Some(Arc::default()), false)));

@@ -3,7 +3,7 @@
 //! [`PollSchedule`] decides when, [`poll`] makes the calls, and [`diff`] compares their results with the
 //! records.
 
-use std::{borrow::Cow, sync::Arc, time::Duration};
+use std::{borrow::Cow, pin::pin, sync::Arc, time::Duration};
 
 use model::{
     cluster::{Cluster, Status, adoption::Stage, finding::Code},
@@ -12,7 +12,7 @@ use model::{
     ownership::{self, Reason},
 };
 use raft::Reading;
-use tokio::time::Instant;
+use tokio::{task::JoinSet, time::Instant};
 
 use crate::{
     cluster::inspector::Verdict,
@@ -22,7 +22,7 @@ use crate::{
         cluster_view::ClusterView,
         diff,
         healer::Healer,
-        lost_replicas, poll,
+        lost_replicas, poll, poll_limiter,
         poll_schedule::{PollOutcome, PollSchedule},
         repairer::Repairer,
         report::Reports,
@@ -62,6 +62,8 @@ pub(crate) struct Poller {
     agreed_revision: Option<u64>,
     /// The stage of the cluster's adoption when its records were last read.
     stage: Option<Stage>,
+    /// At most one task.
+    inspection: JoinSet<()>,
 }
 
 impl Poller {
@@ -89,6 +91,7 @@ impl Poller {
             polled_for: None,
             agreed_revision: None,
             stage: None,
+            inspection: JoinSet::new(),
         }
     }
 
@@ -107,8 +110,10 @@ impl Poller {
         self.baseline = None;
     }
 
-    pub(crate) fn stop_watching(&mut self) {
+    /// Ends the watch of the engine, and a running inspection.
+    pub(crate) async fn stop(&mut self) {
         self.watching = None;
+        self.inspection.shutdown().await;
     }
 
     /// Brings the next poll forward after an engine event, with jitter, so that a restarted engine is not
@@ -152,7 +157,7 @@ impl Poller {
         self.polled_for = None;
         let baseline = self.baseline.take();
         if cluster_view.cluster.is_stopped() {
-            self.stop_watching();
+            self.stop().await;
             healer.down = None;
             return Ok(false);
         }
@@ -186,7 +191,11 @@ impl Poller {
         if is_idle && has_new_revision {
             poll::refresh(&self.shared, cluster_view, &mut seen).await;
         }
-        Box::pin(self.add_workload_finding(&cluster_view.cluster, &mut seen)).await;
+        self.add_workload_finding(&cluster_view.cluster, &mut seen);
+        // An operation moves pods itself.
+        if is_idle {
+            self.inspect_if_due(&seen);
+        }
         self.compare(cluster_view, &seen, baseline, busy, healer).await?;
         if busy.is_none()
             && is_idle
@@ -207,18 +216,11 @@ impl Poller {
         Ok(true)
     }
 
-    /// Adds the verdict on the cluster's workloads to a poll that has reached the engine.
-    async fn add_workload_finding(&self, cluster: &Cluster, seen: &mut poll::PollResult) {
+    /// Adds the last verdict on the cluster's workloads to a poll that has reached the engine.
+    fn add_workload_finding(&self, cluster: &Cluster, seen: &mut poll::PollResult) {
         let Ok(status) = &mut seen.engine else { return };
-        // An operation moves pods itself.
-        let engine = seen.connection.as_deref().filter(|_| cluster.operation.is_none());
-        let interval = self.shared.settings.workload_interval;
-        // Between half an interval and a whole one. The last byte of an ID is random.
-        let [.., share] = *cluster.id.uuid().as_bytes();
-        let first_delay = interval / 2 + interval / 512 * u32::from(share);
-        let caller = self.shared.caller(self.cluster, self.handle.epoch, "look");
         let part = Code::WorkloadsFailing.part();
-        let text = match caller.makes(self.handle.inspector.verdict(engine, interval, first_delay)).await {
+        let text = match self.handle.inspector.verdict() {
             Verdict::Pending => {
                 cluster.observed.as_ref().and_then(|before| before.health_reason.get(part).cloned())
             }
@@ -226,6 +228,27 @@ impl Poller {
             Verdict::Finding(text) => Some(text),
         };
         status.health_reason.extend(text.map(|text| (part.to_owned(), text)));
+    }
+
+    /// Starts an inspection that is due, if this poll has reached the engine. A new finding asks for a poll.
+    fn inspect_if_due(&mut self, seen: &poll::PollResult) {
+        while self.inspection.try_join_next().is_some() {}
+        let interval = self.shared.settings.workload_interval;
+        // Between half an interval and a whole one. The last byte of an ID is random.
+        let [.., share] = *self.cluster.uuid().as_bytes();
+        let first_delay = interval / 2 + interval / 512 * u32::from(share);
+        let is_due = self.inspection.is_empty() && self.handle.inspector.is_due(interval, first_delay);
+        let Some(engine) = seen.connection.clone().filter(|_| is_due && seen.engine.is_ok()) else { return };
+        let shared = Arc::clone(&self.shared);
+        let handle = Arc::clone(&self.handle);
+        let caller = shared.caller(self.cluster, handle.epoch, "look");
+        self.inspection.spawn(async move {
+            let slot = shared.polls.acquire(&shared.metrics.polls_waiting).await;
+            let refresh = pin!(caller.makes(handle.inspector.refresh(&*engine)));
+            if poll_limiter::run_in_slot(slot, refresh).await {
+                handle.request_poll();
+            }
+        });
     }
 
     /// Compares a poll with the records, or with the last poll that agreed with them.

@@ -177,7 +177,7 @@ impl Worker {
         }
         handle.lost.cancel();
         // No worker is left to receive events.
-        self.poller.stop_watching();
+        self.poller.stop().await;
         self.jobs.shutdown().await;
     }
 
