@@ -257,8 +257,7 @@ impl PeerService {
         let seen =
             timeout(self.shared.settings.live_read, call).await.map_err(|_| timed_out())?.map_err(failed)?;
         let Some(seen) = seen else { return Ok(ObserveContainerResponse::default()) };
-        let count = record.spec.replica_count();
-        let seen = seen.expecting(count).with_last_crash(record.status_reason.as_deref(), count);
+        let seen = seen.with_record(&record);
         let status = ObserveContainerResponse {
             exists: true,
             status: seen.status.into(),

@@ -70,9 +70,7 @@ pub(crate) async fn call_container(
 
 /// Converts an observed container to its report.
 pub(crate) fn container_observation(record: &Container, seen: &ObservedContainer) -> ContainerObservation {
-    let count = record.spec.replica_count();
-    let seen =
-        seen.clone().expecting(count).with_last_crash(record.status_reason.as_deref(), count).bounded();
+    let seen = seen.clone().with_record(record).bounded();
     ContainerObservation {
         id: seen.id,
         status: seen.status.into(),

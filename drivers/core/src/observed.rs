@@ -161,6 +161,13 @@ impl ObservedContainer {
         self.replicas.is_some_and(|existing| existing < count)
     }
 
+    /// Adds what only the container's record knows: its number of replicas, and its last crash.
+    #[must_use]
+    pub fn with_record(self, record: &model::container::Container) -> Self {
+        let count = record.spec.replica_count();
+        self.expecting(count).with_last_crash(record.status_reason.as_deref(), count)
+    }
+
     /// Keeps the cause of a crash loop from the `earlier` reason. While the process runs between two crashes,
     /// the engine reports only the number of restarts.
     #[must_use]
