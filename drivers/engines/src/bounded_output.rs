@@ -1,33 +1,66 @@
-//! Limits an output stream by size, idle time and deadline.
-
-use std::time::Duration;
+//! Limits the output of a command by size and time, and that of a log by its pauses.
 
 use bytes::Bytes;
-use drivers_core::Error;
+use drivers_core::{Error, LogOptions, limit};
 use futures::{
     StreamExt,
     stream::{self, BoxStream},
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout, timeout_at};
 
-/// An output stream with its limits.
-pub(crate) struct BoundedOutput {
+type Output = BoxStream<'static, Result<Bytes, Error>>;
+
+/// Bytes of a command's output that are discarded after truncation, so that the exit code still arrives.
+const DRAIN_BYTES: u64 = 16 * limit::EXECUTE_BYTES;
+
+fn timed_out() -> Error {
+    Error::Timeout("timed out reading the output".to_owned())
+}
+
+/// Ends a log at its first error, and at a long pause unless it is followed.
+pub(crate) fn of_log(options: &LogOptions, output: Output) -> Output {
+    let is_followed = options.follow;
+    let next = move |output: Option<Output>| async move {
+        let mut output = output?;
+        let chunk = if is_followed {
+            output.next().await?
+        } else {
+            timeout(limit::SILENCE, output.next()).await.unwrap_or_else(|_| Some(Err(timed_out())))?
+        };
+        let rest = chunk.is_ok().then_some(output);
+        Some((chunk, rest))
+    };
+    stream::unfold(Some(output), next).boxed()
+}
+
+/// Truncates the output of a command, and ends it with an error when its time is up.
+pub(crate) fn of_command(output: Output) -> Output {
+    let bounded = BoundedOutput {
+        remaining: limit::EXECUTE_BYTES,
+        drain: DRAIN_BYTES,
+        deadline: Instant::now() + limit::EXECUTE,
+        truncated: false,
+        inner: Some(output),
+    };
+    bounded.stream()
+}
+
+/// A command's output with its limits.
+struct BoundedOutput {
     /// Bytes that may still be yielded.
-    pub(crate) remaining: u64,
+    remaining: u64,
     /// Bytes that are read and discarded after that.
-    pub(crate) drain: u64,
-    /// The longest wait for a chunk.
-    pub(crate) idle_timeout: Option<Duration>,
-    pub(crate) deadline: Option<Instant>,
+    drain: u64,
+    deadline: Instant,
     /// Whether the truncation notice has been yielded.
-    pub(crate) truncated: bool,
+    truncated: bool,
     /// `None` once the stream has ended.
-    pub(crate) inner: Option<BoxStream<'static, Result<Bytes, Error>>>,
+    inner: Option<Output>,
 }
 
 impl BoundedOutput {
     /// Returns the limited stream.
-    pub(crate) fn stream(self) -> BoxStream<'static, Result<Bytes, Error>> {
+    fn stream(self) -> Output {
         stream::unfold(self, |mut bounded| async move {
             let chunk = bounded.next().await?;
             Some((chunk, bounded))
@@ -60,13 +93,7 @@ impl BoundedOutput {
             self.inner = None;
         }
         let inner = self.inner.as_mut()?;
-        let idle_deadline = self.idle_timeout.map(|idle_timeout| Instant::now() + idle_timeout);
-        let end = [idle_deadline, self.deadline].into_iter().flatten().min();
-        let Some(end) = end else { return inner.next().await };
-        match tokio::time::timeout_at(end, inner.next()).await {
-            Ok(chunk) => chunk,
-            Err(_) => Some(Err(Error::Timeout("timed out reading the output".to_owned()))),
-        }
+        timeout_at(self.deadline, inner.next()).await.unwrap_or_else(|_| Some(Err(timed_out())))
     }
 
     /// Cuts an oversized chunk and appends the truncation notice. Returns `None` if the notice has been
@@ -94,8 +121,7 @@ mod tests {
         BoundedOutput {
             remaining,
             drain,
-            idle_timeout: None,
-            deadline: None,
+            deadline: Instant::now() + limit::EXECUTE,
             truncated: false,
             inner: Some(stream::iter(chunks).boxed()),
         }
@@ -123,19 +149,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn silence_and_length_end_a_stream_with_an_error() {
-        let never = || Some(stream::pending().boxed());
-        let silent = BoundedOutput {
-            idle_timeout: Some(Duration::from_secs(3)),
-            inner: never(),
-            ..bounded(1, 0, &[])
-        };
-        let long = BoundedOutput {
-            deadline: Some(Instant::now() + Duration::from_secs(9)),
-            inner: never(),
-            ..bounded(1, 0, &[])
-        };
-        for bounded in [silent, long] {
-            let chunks: Vec<_> = bounded.stream().collect().await;
+        let never = || stream::pending().boxed();
+        let followed = of_log(&LogOptions { follow: true, ..LogOptions::default() }, never());
+        assert!(timeout(10 * limit::SILENCE, followed.count()).await.is_err());
+        for output in [of_log(&LogOptions::default(), never()), of_command(never())] {
+            let chunks: Vec<_> = output.collect().await;
             assert_eq!(
                 chunks.into_iter().map(|chunk| chunk.unwrap_err().class()).collect::<Vec<_>>(),
                 [Class::Timeout]

@@ -17,12 +17,10 @@ use futures::{
 use tokio::{io::AsyncWrite, time::Instant};
 
 use crate::{
-    bounded_output::BoundedOutput,
+    bounded_output,
     docker::{client::CallError, meter::StreamLimit, spec},
 };
 
-/// Bytes of exec output that are discarded after truncation, so that the exit code still arrives.
-const DRAIN_BYTES: u64 = 16 * limit::EXECUTE_BYTES;
 /// Timeout and interval for polling the exit code after the output has ended.
 const EXIT_WAIT: Duration = Duration::from_secs(2);
 const EXIT_PAUSE: Duration = Duration::from_millis(20);
@@ -69,17 +67,7 @@ fn bounded(
     options: &LogOptions,
     output: BoxStream<'static, Result<Bytes, Error>>,
 ) -> BoxStream<'static, Result<Bytes, Error>> {
-    let output = StreamLimit::default().per_frame(output).boxed();
-    let idle_timeout = (!options.follow).then_some(limit::SILENCE);
-    BoundedOutput {
-        remaining: u64::MAX,
-        drain: 0,
-        idle_timeout,
-        deadline: None,
-        truncated: false,
-        inner: Some(output),
-    }
-    .stream()
+    bounded_output::of_log(options, StreamLimit::default().per_frame(output).boxed())
 }
 
 /// A command that Docker has started.
@@ -134,16 +122,8 @@ pub(crate) async fn execute(
         let _kept = &input;
         chunk
     });
-    let deadline = Some(Instant::now() + limit::EXECUTE);
-    let bounded = BoundedOutput {
-        remaining: limit::EXECUTE_BYTES,
-        drain: DRAIN_BYTES,
-        idle_timeout: None,
-        deadline,
-        truncated: false,
-        inner: Some(output.boxed()),
-    };
-    Ok(Execution { output: bounded.stream(), exit: exit(docker.clone(), id).boxed() })
+    let output = bounded_output::of_command(output.boxed());
+    Ok(Execution { output, exit: exit(docker.clone(), id).boxed() })
 }
 
 /// Polls for the exit code, which Docker records shortly after it closes the output.

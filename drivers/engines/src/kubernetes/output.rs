@@ -2,20 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use drivers_core::{Bytes, Error, Execution, LogOptions, WorkloadName, engine::Session, limit};
+use drivers_core::{Bytes, Error, Execution, LogOptions, WorkloadName, engine::Session};
 use futures::{FutureExt, StreamExt, TryStreamExt, stream::BoxStream};
 use input::percent::encoded;
 use model::workload::WorkloadKind;
 use serde::{Deserialize, de::IgnoredAny};
-use tokio::time::Instant;
 
 use crate::{
-    bounded_output::BoundedOutput,
+    bounded_output,
     kubernetes::{client::Client, error::CallError, lenient, object, transport::Sharing},
 };
-
-/// Bytes of exec output that are discarded after truncation, so that the exit code still arrives.
-const DRAIN_BYTES: u64 = 16 * limit::EXECUTE_BYTES;
 
 /// The fields of a pod that tell which of its containers run.
 #[derive(Default, Deserialize)]
@@ -76,16 +72,7 @@ pub(crate) async fn logs(
         path += &format!("&sinceTime={}", encoded(&moment));
     }
     let inner = client.stream(Sharing::Exclusive, &path).await?;
-    let idle_timeout = (!options.follow).then_some(limit::SILENCE);
-    Ok(BoundedOutput {
-        remaining: u64::MAX,
-        drain: 0,
-        idle_timeout,
-        deadline: None,
-        truncated: false,
-        inner: Some(inner),
-    }
-    .stream())
+    Ok(bounded_output::of_log(options, inner))
 }
 
 /// Returns the name of the selected container, by default the first, and whether it is running.
@@ -114,14 +101,7 @@ pub(super) async fn container_of(
 
 /// Merges and limits the outputs of a session.
 pub(super) fn into_execution(Session { output, exit, .. }: Session) -> Execution {
-    let bounded = BoundedOutput {
-        remaining: limit::EXECUTE_BYTES,
-        drain: DRAIN_BYTES,
-        idle_timeout: None,
-        deadline: Some(Instant::now() + limit::EXECUTE),
-        truncated: false,
-        inner: Some(output.map_ok(|chunk| chunk.data).boxed()),
-    };
+    let output = bounded_output::of_command(output.map_ok(|chunk| chunk.data).boxed());
     // The action reports a program that could not start by a null exit code.
-    Execution { output: bounded.stream(), exit: exit.map(|code| Ok(code.ok().flatten())).boxed() }
+    Execution { output, exit: exit.map(|code| Ok(code.ok().flatten())).boxed() }
 }
