@@ -233,7 +233,7 @@ impl Catalog {
         let manifest = lines.join("\n");
         if manifest.len() > MAX_MANIFEST_BYTES {
             return Err(Error::Refused(format!(
-                "the add-ons' settings take {} bytes of the masters' user data, and the limit is \
+                "the add-ons' settings take {} bytes, and the limit is \
                  {MAX_MANIFEST_BYTES}; turn an add-on off, or shorten its labels or its values in \
                  drivers.{}.addon_catalog",
                 manifest.len(),

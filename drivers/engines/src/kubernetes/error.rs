@@ -123,7 +123,7 @@ impl From<CallError> for Error {
 
 impl From<kube::Error> for CallError {
     fn from(failure: kube::Error) -> Self {
-        let message = causes(&failure);
+        let message = describe(&failure);
         Self::Error(match failure {
             kube::Error::Api(status) => {
                 return Self::Response(ErrorResponse {
@@ -146,6 +146,15 @@ impl From<kube::Error> for CallError {
             }
             _ => Error::Broken(format!("invalid response from the Kubernetes API: {message}")),
         })
+    }
+}
+
+/// Leaves out the wrappers of kube and hyper, which name only their own variants.
+fn describe(failure: &kube::Error) -> String {
+    let kube::Error::Service(service) = failure else { return causes(failure) };
+    match service.source() {
+        Some(cause) if service.is::<hyper_util::client::legacy::Error>() => causes(cause),
+        _ => causes(&**service),
     }
 }
 
