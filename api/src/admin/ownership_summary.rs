@@ -14,6 +14,7 @@ use serde::Serialize;
 use super::RULE;
 use crate::{
     error::Error,
+    resource::cluster::filter::health,
     rest::{call::Call, reply::Reply},
 };
 
@@ -38,13 +39,12 @@ enum Condition {
 
 impl Condition {
     fn of(cluster: &Cluster) -> Self {
-        let health = cluster.observed.as_ref().and_then(|observed| Health::try_from(observed.health?).ok());
-        match health {
+        match health(cluster) {
             _ if cluster.status().failed() => Self::Failed,
             _ if cluster.status().in_progress() => Self::InProgress,
-            Some(Health::Healthy) => Self::Healthy,
-            Some(Health::Unhealthy) => Self::Unhealthy,
-            Some(Health::Unknown) | None => Self::Unknown,
+            Health::Healthy => Self::Healthy,
+            Health::Unhealthy => Self::Unhealthy,
+            Health::Unknown => Self::Unknown,
         }
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     admin,
     error::Error,
     resource::cluster::{
-        filter::{has_finding, has_problem, version},
+        filter::{has_finding, has_problem, health, version},
         successors::Successors,
     },
     rest::{call::Call, reply::Reply},
@@ -58,14 +58,13 @@ enum Condition {
 
 impl Condition {
     fn of(cluster: &Cluster) -> Self {
-        let health = cluster.observed.as_ref().and_then(|observed| Health::try_from(observed.health?).ok());
-        match health {
+        match health(cluster) {
             _ if cluster.status().failed() => Self::Failed,
             _ if has_problem(cluster) => Self::Unhealthy,
             _ if cluster.status().in_progress() => Self::InProgress,
             _ if cluster.hibernation.is_some() => Self::Hibernated,
             _ if has_finding(cluster, Code::WorkloadsFailing) => Self::WorkloadsFailing,
-            Some(Health::Healthy) => Self::Healthy,
+            Health::Healthy => Self::Healthy,
             _ => Self::Unknown,
         }
     }

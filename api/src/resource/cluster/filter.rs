@@ -76,6 +76,12 @@ fn code(word: &str) -> Result<Code, Error> {
         .ok_or_else(|| Error::invalid("finding must be the code of a finding, such as group-behind"))
 }
 
+/// Returns the health that the cluster's owner has last reported.
+pub(crate) fn health(cluster: &Cluster) -> Health {
+    let reported = cluster.observed.as_ref().and_then(|observed| observed.health);
+    reported.and_then(|number| Health::try_from(number).ok()).unwrap_or(Health::Unknown)
+}
+
 /// Whether the cluster needs its user's attention. The console's `clusterProblem` words the cause of each
 /// case.
 pub(crate) fn has_problem(cluster: &Cluster) -> bool {
