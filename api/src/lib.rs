@@ -33,6 +33,7 @@ mod control;
 mod discovery;
 mod encrypt;
 mod error;
+mod finalized;
 mod health;
 mod join;
 mod lookup;

@@ -39,6 +39,9 @@ pub const NODE_DEFAULTS: u32 = 23;
 /// persistent volumes.
 pub const DELETION_OPTIONS: u32 = 23;
 
+/// The cluster version from which every owner can inspect a cluster's workloads for the console.
+pub const INSPECTIONS: u32 = 23;
+
 /// The cluster version from which labels set the [pace](crate::nodegroup::pace) of a roll, one upgrade can
 /// include all groups, and node labels and taints change in place.
 pub const ROLL_OPTIONS: u32 = 23;

@@ -5,7 +5,7 @@ use model::{
     cluster::{Status, adoption::Need, protection},
     driver::{Capabilities, Subject},
     nodegroup, template,
-    version::{DELETION_OPTIONS, HIBERNATION, KEY_ROTATION, ROLL_OPTIONS},
+    version::{DELETION_OPTIONS, HIBERNATION, INSPECTIONS, KEY_ROTATION, ROLL_OPTIONS},
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -87,7 +87,11 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Features>, Error> {
         has_own_nodes,
         has_servers: driver.is_some_and(Capabilities::creates_servers),
         has_kubeconfig: is_kubernetes && driver.is_some_and(|driver| driver.check_kubeconfig().is_ok()),
-        has_inspection: is_kubernetes && has_own_nodes && is_awake && has_endpoint,
+        has_inspection: is_kubernetes
+            && has_own_nodes
+            && is_awake
+            && has_endpoint
+            && cluster_version >= INSPECTIONS,
         has_short_lived_credentials: is_maintained,
         upgrade: Successors::read(&*view)?.of(&cluster).map(NamedTemplate::from),
         can_rotate_ca: is_whole

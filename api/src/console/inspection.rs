@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::require_enabled;
 use crate::{
     error::Error,
+    finalized,
     resource::cluster::{operations::readable, owner_request},
     rest::{call::Call, reply::Reply},
 };
@@ -76,6 +77,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Reply<Inspection>, Error> {
     require_enabled(call)?;
     let (cluster, view) = readable(call, call.param(0)).await?;
     call.allow_cluster("credential:viewer", &cluster)?;
+    finalized::require(&*view, model::version::INSPECTIONS)?;
     let owner = owner_request::owner(&*view, &cluster)?;
     drop(view);
     let request = ObserveClusterRequest { cluster: cluster.id }.encode_to_vec();

@@ -20,6 +20,7 @@ use super::{
 };
 use crate::{
     error::Error,
+    finalized,
     rest::{
         call::Call,
         reply::{Either, Raw, Reply},
@@ -130,7 +131,7 @@ pub(crate) async fn show(call: &Call<'_>) -> Result<Either<Reply<Output>, Reply<
         relay::require_upgrade(&*reading.view)?;
     }
     if is_relayed {
-        relay::require_version(&*reading.view, model::version::CONTAINER_OPTIONS)?;
+        finalized::require(&*reading.view, model::version::CONTAINER_OPTIONS)?;
     }
     drop(reading);
     let request = LogsRequest {

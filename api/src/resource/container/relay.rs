@@ -10,7 +10,7 @@ use axum::body::Body;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use model::{
-    Class, View,
+    View,
     container::Container,
     peer::{Ended, Output},
     workload::Workload,
@@ -26,6 +26,7 @@ use crate::{
     app::Shared,
     auth::Target,
     error::Error,
+    finalized,
     rest::{
         call::Call,
         guard::limiter::Permit,
@@ -40,19 +41,7 @@ const BUFFER_BYTES: usize = 128 << 10;
 
 /// Fails with 409 while an older member, which would ignore a part of the request, may be the owner.
 pub(super) fn require_upgrade(view: &(impl View + ?Sized)) -> Result<(), Error> {
-    require_version(view, model::version::SERVING)
-}
-
-/// Fails with 409 below this cluster version.
-pub(super) fn require_version(view: &(impl View + ?Sized), version: u32) -> Result<(), Error> {
-    if model::meta::cluster_version(view)? >= version {
-        return Ok(());
-    }
-    Err(Error::class(
-        Class::Conflict,
-        "this request needs an upgrade that has not been finalized; ask the operator",
-    )
-    .tagged("upgrade-not-finalized"))
+    finalized::require(view, model::version::SERVING)
 }
 
 /// The object whose output is relayed, as the policy sees it.

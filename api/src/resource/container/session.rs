@@ -20,11 +20,12 @@ use serde_json::json;
 
 use super::{
     execution, operations, owner,
-    relay::{self, Relay, Source},
+    relay::{Relay, Source},
     spec::COMMAND_MAX,
 };
 use crate::{
     error::Error,
+    finalized,
     resource::workload,
     rest::{
         call::Call,
@@ -183,7 +184,7 @@ async fn start(call: &Call<'_>, kind: Kind) -> Result<Reply<Raw<EventStream>>, E
     fields.finish()?;
     let reading = call.read_newest().await?;
     let Place { cluster, key, source, audit } = kind.find(call, &*reading.view, call.uuid().to_string())?;
-    relay::require_version(&*reading.view, model::version::needed(&audit))?;
+    finalized::require(&*reading.view, model::version::needed(&audit))?;
     // Otherwise a full member would tell a retry that nothing has run.
     if call.prior_outcome(&reading)?.is_some() {
         return Err(execution::requested_before());
