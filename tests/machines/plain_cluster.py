@@ -76,7 +76,6 @@ class PlainCluster(Cluster):
         self.image, self.flavor = self.api.image.find_image("kubernetes").id, self.api.compute.find_flavor("node").id
         self.network = self.subnet = self.router = self.outside = ""
         self.security_groups: dict[str, str] = {}
-        self.server_groups: dict[str, str] = {}
         self.floating_ips: list[str] = []
         self.ports: list[str] = []
         self.server_ids: dict[str, str] = {}
@@ -86,7 +85,7 @@ class PlainCluster(Cluster):
         with ThreadPoolExecutor(16) as pool:
             addresses = [pool.submit(self.allocate_address) for _ in range(1 + workers)]
             router = pool.submit(self.api.network.create_router, name=self.name, external_gateway_info={"network_id": self.external})
-            parts = [pool.submit(self.create_groups, role) for role in ("master", "worker")] + [pool.submit(self.write_credentials)]
+            parts = [pool.submit(self.create_security_group, role) for role in ("master", "worker")] + [pool.submit(self.write_credentials)]
             self.network = self.api.network.create_network(name=self.name).id
             self.subnet = self.api.network.create_subnet(network_id=self.network, cidr=SUBNET, ip_version=4).id
             self.router = router.result().id
@@ -108,8 +107,7 @@ class PlainCluster(Cluster):
         self.floating_ips.append(created.id)
         return dict(created)
 
-    def create_groups(self, role: str) -> None:
-        self.server_groups[role] = self.api.compute.create_server_group(name=self.name, policy="soft-anti-affinity").id
+    def create_security_group(self, role: str) -> None:
         self.security_groups[role] = group = self.api.network.create_security_group(name=f"{self.name}-{role}").id
         api_port = {"protocol": "tcp", "port_range_min": 6443, "port_range_max": 6443}
         rules = [{"remote_ip_prefix": SUBNET}, {"remote_ip_prefix": PODS}, api_port]
@@ -131,7 +129,6 @@ class PlainCluster(Cluster):
             flavor_id=self.flavor,
             networks=[{"port": port.id}],
             user_data=base64.b64encode(self.script(number).encode()).decode(),
-            scheduler_hints={"group": self.server_groups[role]},
         )
         self.server_ids[node_name(number)] = server.id
         return str(port.id)
@@ -178,5 +175,3 @@ class PlainCluster(Cluster):
         self.api.network.delete_network(self.network)
         for group in self.security_groups.values():
             self.api.network.delete_security_group(group)
-        for group in self.server_groups.values():
-            self.api.compute.delete_server_group(group)
