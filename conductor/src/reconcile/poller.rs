@@ -41,6 +41,18 @@ pub(crate) fn is_pending_master_replacement(operation: &Operation) -> bool {
     operation.roll.as_ref().is_some_and(|roll| roll.needs_quorum && roll.batches == 0)
 }
 
+/// Advises to wake a cluster whose wake-up has failed or was cancelled. Nothing else is accepted or healed
+/// until then, even if its masters have started.
+fn advise_on_wake_up(cluster: &Cluster, seen: &mut poll::PollResult) {
+    if let Some(condition) = &mut seen.condition
+        && cluster.hibernation.is_some()
+        && cluster.operation.is_none()
+    {
+        let text = Code::Hibernated.text("the wake-up has stopped");
+        condition.findings.insert(Code::Hibernated.part().to_owned(), text);
+    }
+}
+
 /// Polls one cluster under one epoch.
 pub(crate) struct Poller {
     shared: Arc<Shared>,
@@ -191,6 +203,7 @@ impl Poller {
         if is_idle && has_new_revision {
             poll::refresh(&self.shared, cluster_view, &mut seen).await;
         }
+        advise_on_wake_up(&cluster_view.cluster, &mut seen);
         self.add_workload_finding(&cluster_view.cluster, &mut seen);
         // An operation moves pods itself.
         if is_idle {

@@ -13,7 +13,7 @@ use crate::{
     requests::{self, CLUSTER, Request},
     run::Run,
     sequence::Action,
-    site::{items, text},
+    site::{BROKEN, items, text},
 };
 
 const MAX_REMEDIES: usize = 14;
@@ -195,8 +195,16 @@ impl Run {
         };
         let masters = items(&self.cluster["master_addresses"]).len();
         let node = node_to_replace(health, reason, refusal, refusals);
+        let correction = self.correction_of_stored_settings().await?;
+        let takes_changes = self.is_awake() || self.cluster["hibernation"] == "hibernated";
         let action = match node {
             _ if says("actions/resync") => Action::Resync,
+            _ if correction.is_some() && takes_changes && refusal.is_empty() => {
+                return Ok(correction.map(|request| (Action::Undo, request)));
+            }
+            _ if correction.is_some() && !self.is_awake() && !reason.contains("cannot hibernate") => {
+                Action::Hibernate
+            }
             _ if !self.is_awake() && !reason.contains("cannot wake") => Action::Wake,
             _ if self.has_finding(Code::CaUnknown) => Action::RotateCa,
             // The health must name it, because any other remedy could lose data.
@@ -280,6 +288,18 @@ impl Run {
             _ => Action::Undo,
         };
         self.request_for(action, round).await
+    }
+
+    /// Returns the request that takes back a broken image or option which was stored during a hibernation.
+    pub(crate) async fn correction_of_stored_settings(&self) -> Result<Option<Request>> {
+        for label in ["kubeapi_options", "kubescheduler_options"] {
+            if text(&self.cluster["labels"][label]).contains(BROKEN) {
+                return Ok(Some(requests::patch(&format!("/labels/{label}"), "--v=1")));
+            }
+        }
+        let path = format!("/v1/clustertemplates/{}", text(&self.cluster["cluster_template_id"]));
+        let is_broken = self.member.get(&path).await?["name"] == BROKEN;
+        Ok(is_broken.then(|| requests::upgrade("patched")))
     }
 
     /// Each `round` tries another snapshot.

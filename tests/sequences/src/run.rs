@@ -147,7 +147,8 @@ impl Run {
 
     pub(crate) async fn take(&mut self, step: &Step) -> Result<()> {
         self.site.lock().log(format_args!("STEP {step}"));
-        let must_succeed = self.must_succeed(step.action);
+        let has_broken_settings = self.correction_of_stored_settings().await?.is_some();
+        let must_succeed = self.must_succeed(step.action) && !has_broken_settings;
         let must_keep_nodes = self.must_keep_nodes(step.action);
         let accepted = self.accepted;
         let stall = self.possible_stall();

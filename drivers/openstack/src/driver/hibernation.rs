@@ -29,15 +29,10 @@ impl Hibernation for OpenStack {
         if state.head.sleep != Some(Sleep::Waking) {
             return Ok(state.head.is_asleep());
         }
-        // A master whose boot has failed late may have served, and taken writes that the snapshot lacks.
-        if state.masters().any(|slot| slot.server.is_some())
-            && Api::new(self.settings(), cluster, &state).await?.check_readiness().await.is_ok()
-        {
-            return Err(Error::Refused(
-                "a master of an unfinished wake-up serves; wake the cluster first".to_owned(),
-            ));
-        }
-        Ok(true)
+        // A master whose boot has failed late may serve, and have writes that only a new snapshot keeps.
+        let is_serving = state.masters().any(|slot| slot.server.is_some())
+            && Api::new(self.settings(), cluster, &state).await?.check_readiness().await.is_ok();
+        Ok(!is_serving)
     }
 
     async fn prepare(&self, mark: &Mark, cluster: &DesiredCluster) -> Result<Progress<()>, Error> {
@@ -50,16 +45,14 @@ impl Hibernation for OpenStack {
         cluster: &DesiredCluster,
         snapshot: Option<&Snapshot>,
     ) -> Result<Progress<()>, Error> {
-        if rows::read(cluster).await?.head.sleep.is_none() {
-            match snapshot {
-                Some(snapshot) => self.verify(cluster, snapshot).await?,
-                None if self.has_store() => {
-                    return Err(Error::Refused(
-                        "no server was deleted, because the snapshot is gone".to_owned(),
-                    ));
-                }
-                None => {}
+        let sleep = rows::read(cluster).await?.head.sleep;
+        match (sleep, snapshot) {
+            (None | Some(Sleep::Waking), Some(snapshot)) => self.verify(cluster, snapshot).await?,
+            (None, None) if self.has_store() => {
+                return Err(Error::Refused("no server was deleted, because the snapshot is gone".to_owned()));
             }
+            // No master has served since the last snapshot, or the data stays on its volume.
+            (Some(Sleep::Asleep), _) | (_, None) => {}
         }
         self.apply_part(mark, cluster, Part::Stop { has_snapshot: snapshot.is_some() }).await
     }

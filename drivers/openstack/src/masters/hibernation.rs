@@ -59,6 +59,9 @@ pub(crate) fn stop(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
             succession::restart(state, &slot.id, slot.machine, None, owned.now_ms)?;
         }
         state.head.sleep = Some(Sleep::Asleep);
+        if let Some(restore) = &mut state.head.restore {
+            restore.founding = None;
+        }
     }
     // No operation waits for them to boot.
     for slot in state.slots.values_mut() {

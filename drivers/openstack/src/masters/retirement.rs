@@ -105,14 +105,12 @@ async fn ask(
         steps,
         has_served: before.booted_masters().any(|slot| leaving.contains(&slot.id)),
     };
+    // The masters of a hibernated cluster have no servers.
+    let action = if state.head.is_asleep() { "start" } else { "delete the server of" };
     match owned.reconciler().review(retirement, &state.ledger).await {
         Ok(clearance) => Ok(clearance),
-        Err(Objection::Transient(reason)) => {
-            Err(not_yet(format!("cannot delete the server of {names} yet: {reason}")))
-        }
-        Err(Objection::Final(reason)) => {
-            Err(Error::Refused(format!("cannot delete the server of {names}: {reason}")))
-        }
+        Err(Objection::Transient(reason)) => Err(not_yet(format!("cannot {action} {names} yet: {reason}"))),
+        Err(Objection::Final(reason)) => Err(Error::Refused(format!("cannot {action} {names}: {reason}"))),
     }
 }
 

@@ -24,6 +24,9 @@ pub(crate) fn of(state: &State) -> Verdict {
     // The operation has failed, and only waits for its rollback.
     match verdict {
         Verdict::Working(now) => Verdict::Working(format!("going back after a failure ({cause}); {now}")),
+        Verdict::Failed(again) if again == *cause => {
+            Verdict::Failed(format!("{cause}; a second try has failed too"))
+        }
         Verdict::Failed(again) => Verdict::Failed(format!("{cause}; going back has failed too: {again}")),
         Verdict::Done => Verdict::Failed(format!("{cause}; the master is back with its earlier settings")),
     }
@@ -40,10 +43,7 @@ fn of_nodes(state: &State) -> Verdict {
         return Verdict::Working(waiting);
     }
     let own = Vec::from_iter(state.slots.values().filter(|slot| slot.operation == head.operation));
-    let is_hopeless = match state.pending_founders() {
-        Some(founders) => !founders.have_majority(state, |slot| !slot.has_failed()),
-        None => state.lacks_etcd() && state.masters().next().is_some_and(Slot::has_failed),
-    };
+    let is_hopeless = state.cannot_start_etcd();
     let booting = describe_booting(state, &own);
     if !booting.is_empty() && !is_hopeless {
         return Verdict::Working(format!("waiting for nodes to boot: {booting}"));

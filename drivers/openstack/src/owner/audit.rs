@@ -11,7 +11,7 @@ use super::{OwnedCluster, ranges};
 use crate::{
     base::{errors::failed, text::summary},
     records::{
-        head::{Audit, Head},
+        head::{Audit, Head, Sleep},
         state::State,
     },
 };
@@ -81,6 +81,9 @@ async fn search(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
     // At other times, such a difference is drift, which a repair ends.
     if is_open || is_suspect(head, owned.desired, owned.epoch) {
         names.extend(ranges::differences(owned).await?.iter().map(ranges::Difference::name));
+        if is_starting_to_wake(&owned.state) {
+            names.push("the masters of a wake-up, which may have started".to_owned());
+        }
     }
     let names = summary(names.into_iter(), ", ");
     if !names.is_empty() {
@@ -94,6 +97,13 @@ async fn search(owned: &mut OwnedCluster<'_>) -> Result<(), Error> {
     }
     owned.state.head.audit = Some(audit);
     owned.save().await
+}
+
+/// Whether masters are about to start from a hibernation's snapshot. If such records are old, the masters may
+/// have served since, and another attempt would discard their data.
+pub(crate) fn is_starting_to_wake(state: &State) -> bool {
+    let is_unfinished = state.head.sleep == Some(Sleep::Waking) && state.restoring().is_some();
+    is_unfinished && state.masters().any(|slot| slot.server.is_some()) && !state.cannot_start_etcd()
 }
 
 /// Reads all resources, and ends the freeze. The caller must record them before it saves.

@@ -178,6 +178,14 @@ impl State {
         !self.head.initialized || self.restoring().is_some()
     }
 
+    /// Whether the masters that were to start etcd have failed.
+    pub(crate) fn cannot_start_etcd(&self) -> bool {
+        match self.pending_founders() {
+            Some(founders) => !founders.have_majority(self, |slot| !slot.has_failed()),
+            None => self.lacks_etcd() && self.masters().next().is_some_and(Slot::has_failed),
+        }
+    }
+
     /// Whether the cluster's address and state depend on this node's port and volume.
     pub(crate) fn is_permanent(&self, slot: &Slot) -> bool {
         self.head.initialized && slot.is_master() && self.masters().count() == 1

@@ -127,6 +127,10 @@ pub(crate) async fn take(
     snapshot: &Snapshot,
 ) -> Result<Contents, Error> {
     let mut masters = Vec::from_iter(state.booted_masters().map(Slot::name));
+    // A master whose boot has failed late may serve, and the remedy for that needs a snapshot first.
+    if masters.is_empty() {
+        masters.extend(state.masters().filter(|slot| slot.has_failed_guest()).map(Slot::name));
+    }
     if !masters.is_empty() {
         let earlier_attempts = (snapshot.attempts as usize).saturating_sub(1);
         let first = earlier_attempts % masters.len();

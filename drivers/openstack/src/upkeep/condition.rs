@@ -54,8 +54,6 @@ pub(crate) async fn read(epoch: Option<u64>, desired: &DesiredCluster) -> Result
     }
     let is_frozen = outdated.is_some();
     head.note("records", outdated);
-    let unwoken = head.sleep.map(|_| "etcd has not started since the cluster's hibernation".to_owned());
-    head.set(Code::Hibernated, unwoken);
     let ca_end = expiry(desired.authorities.signer_certificate(), store.wall_ms());
     let of_ca = progress::unfinished(&head, desired)
         .or(ca_end.map(|end| Code::CaExpiring.text(&format!("the CA {end}; rotate it"))));

@@ -133,7 +133,8 @@ fn note_causes(state: &mut State, inspection: &Inspection, is_api_ready: bool) {
         || inspection.balancer.is_some()
         || inspection.repairs.iter().any(Result::is_ok)
         || [BALANCER, ADDRESS].iter().any(|part| state.head.findings.contains_key(*part));
-    if texts.is_empty() && !is_api_ready && !is_path_broken {
+    let is_waking = state.head.sleep.is_some();
+    if texts.is_empty() && !is_api_ready && !is_path_broken && !is_waking {
         let text = "the cloud shows nothing wrong with the masters or the way to them";
         texts.insert(Code::MastersSilent, vec![text.to_owned()]);
     }

@@ -22,6 +22,7 @@ use crate::{
     owner::{OwnedCluster, audit, ranges},
     records::{
         groups,
+        head::Sleep,
         slot::{Boot, MASTERS, Machine, Slot},
     },
 };
@@ -48,6 +49,8 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         return Err(Error::Refused(Declined::NeverBooted.text(sentence)));
     }
     let ranges = ranges::differences(&owned).await?;
+    let may_be_old =
+        audit::is_frozen(&owned) || audit::is_suspect(&owned.state.head, owned.desired, owned.epoch);
     let survey = audit::survey(&mut owned).await?;
     let known = match owned.api().await {
         Ok(api) => api.nodes().await.ok(),
@@ -67,10 +70,23 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         notes.push(format!("the {name} is at none of the cluster's ports, and stays yours"));
     }
     let has_master_servers = servers.keys().any(|id| id.group == MASTERS);
-    let stays_asleep = owned.state.head.sleep.is_some() && !has_master_servers;
-    let has_woken = has_master_servers && owned.desired.is_hibernated;
+    let has_new_masters = servers.iter().any(|(id, server)| {
+        id.group == MASTERS
+            && owned.state.slots.get(id).is_none_or(|slot| slot.server.as_ref() != Some(&server.id))
+    });
+    // The records of a wake-up that has stopped are right, and only it or a hibernation can go on from them.
+    let is_still_waking = owned.state.head.sleep == Some(Sleep::Waking)
+        && !has_new_masters
+        && !(may_be_old && audit::is_starting_to_wake(&owned.state));
+    let has_served = has_master_servers && !is_still_waking;
+    let stays_asleep = owned.state.head.sleep.is_some() && !has_served;
+    let has_woken = has_served && owned.desired.is_hibernated;
     if has_woken {
         owned.state.head.sleep = None;
+        // Those masters may have newer data, so only a request may start others from the snapshot.
+        if let Some(restore) = &mut owned.state.head.restore {
+            restore.is_pending = false;
+        }
         notes.push("the cluster is awake".to_owned());
     }
     let mut resync = Resync {

@@ -1,4 +1,4 @@
-//! Goes on with a restore whose operation has ended after it had given up the masters.
+//! Goes on with a restore or a wake-up whose operation has ended after it had given up the masters.
 
 use drivers_core::Error;
 use drivers_engines::kubernetes::client::Payload;
@@ -20,7 +20,7 @@ const MAX_DELETIONS: usize = 50;
 /// `api` is given if it is ready.
 pub(super) async fn finish(owned: &mut OwnedCluster<'_>, api: Option<&Api<'_>>) -> Result<(), Error> {
     let Some(restore) = owned.state.head.restore.clone().filter(|restore| restore.is_unfinished) else {
-        return Ok(());
+        return finish_wake_up(owned, api).await;
     };
     owned.state.head.note("warning.restore", Some(RESTORED.to_owned()));
     let Some(api) = api else { return Ok(()) };
@@ -30,11 +30,26 @@ pub(super) async fn finish(owned: &mut OwnedCluster<'_>, api: Option<&Api<'_>>) 
     }
     let mut orphans = api.nodes().await?;
     orphans.retain(|node| is_orphan(owned, node));
-    for node in orphans.iter().take(MAX_DELETIONS) {
-        api.send(Method::DELETE, &format!("/api/v1/nodes/{}", node.name), &Payload::Nothing).await?;
-    }
+    delete(api, &orphans).await?;
     if orphans.is_empty() {
         restarts::advance_after_restore(&mut owned.state, api, &restore.operation).await??;
+    }
+    Ok(())
+}
+
+/// Deletes the workers' Nodes from before a hibernation, which a wake-up that fails leaves behind.
+async fn finish_wake_up(owned: &OwnedCluster<'_>, api: Option<&Api<'_>>) -> Result<(), Error> {
+    let head = &owned.state.head;
+    let has_woken = head.woken_by.is_some() && head.sleep.is_none();
+    let Some(api) = api.filter(|_| has_woken) else { return Ok(()) };
+    let mut orphans = api.nodes().await?;
+    orphans.retain(|node| !node.is_ready && is_orphan(owned, node));
+    delete(api, &orphans).await
+}
+
+async fn delete(api: &Api<'_>, nodes: &[KnownNode]) -> Result<(), Error> {
+    for node in nodes.iter().take(MAX_DELETIONS) {
+        api.send(Method::DELETE, &format!("/api/v1/nodes/{}", node.name), &Payload::Nothing).await?;
     }
     Ok(())
 }
