@@ -1,7 +1,7 @@
 
 # The first master of a restore starts etcd from a snapshot, which the members deliver in compressed parts. In a wake-up, all masters may do
 # that together; $FOUNDERS then lists them (drivers/openstack/src/records/founding.rs).
-# shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
+# shellcheck shell=bash disable=SC2154,SC2153,SC2034 # common.sh and the node's settings define and use these variables
 
 fetch_part() {
     case $(signal PART "$1") in
