@@ -282,10 +282,14 @@ def hibernate_one() -> None:
 
 
 def follow_schedule() -> None:
-    """A label hibernates the cluster, which is then deleted without waking."""
+    """A label hibernates and wakes the cluster, and `--wait` waits for that. It is then deleted without waking."""
     hours = time.strftime("%H:00-", time.gmtime(time.time() + 7200)) + time.strftime("%H:00 UTC", time.gmtime(time.time() + 10800))
     demo.cli("coe", "cluster", "update", studio.name, "add", f"labels/awake_hours={hours}")
     eventually("the hibernation", lambda: studio.show().get("hibernation") == "hibernated", 600)
+    for hours, state in (("always", None), ("never", "hibernated")):
+        updated = jeroboam("cluster", "update", studio.name, f"labels/awake_hours={hours}", "--wait")
+        shown = studio.show()
+        assert (updated.returncode, shown["status"], shown.get("hibernation")) == (0, "UPDATE_COMPLETE", state), updated
     studio.delete()
     demo.api.delete_volume("studio-data", wait=True)
 
