@@ -34,6 +34,8 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// One in this many seeds also gives a sequence that starts with an adoption.
 const SEEDS_PER_ADOPTION: usize = 50;
+/// The same for one that starts with a disturbed wake-up.
+const SEEDS_PER_WAKE_UP: usize = 10;
 
 #[derive(Parser)]
 #[command(about)]
@@ -79,8 +81,13 @@ fn main() -> Result<ExitCode> {
             let drawn = (from..).take(count).flat_map(|seed| {
                 let own = (!adopted).then(|| Sequence::draw(seed, steps));
                 let adopts = adopted || seed.is_multiple_of(SEEDS_PER_ADOPTION);
-                let both = own.into_iter().chain(adopts.then(|| Sequence::draw_adopted(seed, steps)));
-                both.map(move |sequence| (format!("seed {seed}"), sequence))
+                let of_adoption = adopts.then(|| Sequence::draw_adopted(seed, steps));
+                let wakes = !adopted && seed.is_multiple_of(SEEDS_PER_WAKE_UP);
+                let of_wake_up = wakes.then(|| Sequence::draw_waking(seed, steps));
+                [own, of_adoption, of_wake_up]
+                    .into_iter()
+                    .flatten()
+                    .map(move |sequence| (format!("seed {seed}"), sequence))
             });
             if print {
                 drawn.for_each(|(_, sequence)| println!("{sequence}"));

@@ -195,15 +195,10 @@ impl Run {
         };
         let masters = items(&self.cluster["master_addresses"]).len();
         let node = node_to_replace(health, reason, refusal, refusals);
-        let correction = self.correction_of_stored_settings().await?;
-        let takes_changes = self.is_awake() || self.cluster["hibernation"] == "hibernated";
         let action = match node {
             _ if says("actions/resync") => Action::Resync,
-            _ if correction.is_some() && takes_changes && refusal.is_empty() => {
-                return Ok(correction.map(|request| (Action::Undo, request)));
-            }
-            _ if correction.is_some() && !self.is_awake() && !reason.contains("cannot hibernate") => {
-                Action::Hibernate
+            _ if let Some(remedy) = self.remedy_for_stored_settings(refusal).await? => {
+                return Ok(Some(remedy));
             }
             _ if !self.is_awake() && !reason.contains("cannot wake") => Action::Wake,
             _ if self.has_finding(Code::CaUnknown) => Action::RotateCa,
@@ -288,6 +283,18 @@ impl Run {
             _ => Action::Undo,
         };
         self.request_for(action, round).await
+    }
+
+    /// A cluster whose wake-up has stopped takes the correction only after another hibernation.
+    async fn remedy_for_stored_settings(&self, refusal: &str) -> Result<Option<(Action, Request)>> {
+        let Some(correction) = self.correction_of_stored_settings().await? else { return Ok(None) };
+        if self.is_awake() || self.cluster["hibernation"] == "hibernated" {
+            return Ok(refusal.is_empty().then_some((Action::Undo, correction)));
+        }
+        if text(&self.cluster["status_reason"]).contains("cannot hibernate") {
+            return Ok(None);
+        }
+        self.request_for(Action::Hibernate, 0).await
     }
 
     /// Returns the request that takes back a broken image or option which was stored during a hibernation.

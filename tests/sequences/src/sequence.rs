@@ -280,6 +280,45 @@ impl Sequence {
         Self { steps, shape: *shapes[below(shapes.len())] }
     }
 
+    /// Begins with a wake-up that meets a fault or a new setting, and is then disturbed. Half of the seed's
+    /// steps follow.
+    pub(crate) fn draw_waking(seed: usize, length: usize) -> Self {
+        use Action::{
+            BackUpMembers, BalancerError, BrokenOptions, Cancel, FoundersDie, Hibernate, MasterDies, NoHost,
+            RestartMember, RestoreMembers, Resync, Retry, SlowCreates, TightQuota, Upgrade, UpgradeToBroken,
+            Wake, ZoneDies,
+        };
+        let mut random = RandomSource::seeded((seed as u64).rotate_left(32));
+        let mut below = |end: usize| usize::try_from(random.between(0, 1 << 30)).unwrap_or_default() % end;
+        let settings_and_faults = [
+            FoundersDie,
+            FoundersDie,
+            FoundersDie,
+            TightQuota,
+            NoHost,
+            SlowCreates,
+            BalancerError,
+            Upgrade,
+            UpgradeToBroken,
+            BrokenOptions,
+        ];
+        let disturbances = [Cancel, Cancel, RestartMember, BackUpMembers, MasterDies, ZoneDies];
+        let reactions = [Wake, Hibernate, Retry, RestoreMembers, Resync];
+        let mut steps = Vec::new();
+        for actions in [&[Hibernate][..], &settings_and_faults, &[Wake], &disturbances, &reactions] {
+            let interrupt_s = (actions == [Wake]).then(|| 4 * below(9) as u64);
+            steps.push(Step {
+                action: actions[below(actions.len())],
+                choice: below(6),
+                interrupt_s,
+                expected: None,
+            });
+        }
+        let ordinary = Self::draw(seed, length / 2);
+        steps.extend(ordinary.steps);
+        Self { steps, shape: ordinary.shape }
+    }
+
     /// Spreads one half of the seed's steps over an adoption, and appends the other. One in three goes back
     /// before it is adopted again.
     ///
