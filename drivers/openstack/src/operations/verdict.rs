@@ -25,7 +25,7 @@ pub(crate) fn of(state: &State) -> Verdict {
     match verdict {
         Verdict::Working(now) => Verdict::Working(format!("going back after a failure ({cause}); {now}")),
         Verdict::Failed(again) if again == *cause => {
-            Verdict::Failed(format!("{cause}; a second try has failed too"))
+            Verdict::Failed(format!("{cause}; going back has failed too"))
         }
         Verdict::Failed(again) => Verdict::Failed(format!("{cause}; going back has failed too: {again}")),
         Verdict::Done => Verdict::Failed(format!("{cause}; the master is back with its earlier settings")),

@@ -293,7 +293,7 @@ async fn an_only_master_keeps_its_address_and_volume_through_a_failed_upgrade() 
     let before = kept(&world);
     world.broken = vec!["master"];
     let reason = upgrade(&mut world, &next(), "master-000000").await.unwrap_err();
-    assert_eq!(reason, "master-000000: no kubelet; going back has failed too: master-000000: no kubelet");
+    assert_eq!(reason, "master-000000: no kubelet; going back has failed too");
     world.broken.clear();
     let back = world.desired.template.clone();
     upgrade(&mut world, &back, "!master-000000").await.unwrap();
