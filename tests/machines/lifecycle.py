@@ -36,17 +36,25 @@ def seconds(cluster: Cluster, kind: str) -> float:
     return round((last["ended_ms"] - last["accepted_ms"]) / 1000)
 
 
+def log_times(cluster: Cluster) -> None:
+    times = {kind: seconds(cluster, f"cluster.{kind}") for kind in ("create", "hibernate", "wake")}
+    log(f"{cluster.name}: seconds with a kill of the owner in each: {times}")
+
+
 def office_template(image: str) -> str:
     labels = f"{lived_in.LABELS},deletion_protection=true,max_surge=0"
     return demo.template(f"office-{image}", image, "--master-lb-enabled", "--labels", labels)
 
 
 def time_creation() -> None:
-    """One creation of as many nodes as `hibernate_three` wakes, to compare the two times."""
+    """Creates and wakes one cluster with as many nodes as `hibernate_three` has, to compare the times."""
     twin = Cluster(demo, "twin")
     template = demo.template("twin", "kubernetes", "--master-lb-enabled", "--labels", lived_in.LABELS)
     twin.create(template, "--master-count", "3", "--node-count", "2")
-    log(f"{twin.name}: seconds with a kill of the owner: {seconds(twin, 'cluster.create')}")
+    for action in ("hibernate", "wake"):
+        demo.magnum("POST", f"/clusters/{twin.name}/actions/{action}")
+        twin.wait("UPDATE_COMPLETE", kill_owner_after_s=6)
+    log_times(twin)
     twin.delete()
 
 
@@ -210,8 +218,7 @@ def sleep_and_wake(cluster: Cluster) -> None:
     lived_in.assert_works(cluster)
     attach(cluster, volume)
     assert eventually("the database", lambda: database_log(cluster)) == ["started", "stopped", "started"]
-    times = {kind: seconds(cluster, f"cluster.{kind}") for kind in ("create", "hibernate", "wake")}
-    log(f"{cluster.name}: seconds with a kill of the owner in each: {times}")
+    log_times(cluster)
 
 
 def rotate_three() -> None:
