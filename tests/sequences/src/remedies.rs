@@ -225,7 +225,8 @@ impl Run {
             _ if !api_works && reason.contains("restore a snapshot") => Action::RestoreSnapshot,
             _ if !api_works || self.has_finding(Code::BalancerBroken) => return Ok(None),
             _ if (says("rotate the CA again") || reason.contains("rotate the CA again"))
-                && !reason.contains("replace that node first") =>
+                && !reason.contains("replace that node first")
+                && !self.has_finding(Code::PortDeleted) =>
             {
                 Action::RotateCa
             }
