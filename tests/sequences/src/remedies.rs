@@ -121,7 +121,8 @@ impl Run {
         let has_quorum = self.site.lock().has_quorum();
         let is_repeated = text(&requests::last_operation(&self.member).await?["kind"]).contains("restore");
         // One of the README's limits: such masters cannot get new certificates.
-        let cannot_rotate = self.has_resynced && self.summary().contains("the CA has expired");
+        let cannot_rotate = self.has_resynced
+            && (self.summary().contains("the CA has expired") || self.has_finding(Code::CaUnknown));
         if !has_quorum || is_repeated || cannot_rotate {
             return Ok(restore);
         }
@@ -201,6 +202,7 @@ impl Run {
                 return Ok(Some(remedy));
             }
             _ if !self.is_awake() && !reason.contains("cannot wake") => Action::Wake,
+            _ if reason.contains("restore a later backup") => Action::RestoreSnapshot,
             _ if self.has_finding(Code::CaUnknown) => Action::RotateCa,
             // The health must name it, because any other remedy could lose data.
             _ if self.site.lock().has_reversible_edit() && !api_works => return Ok(None),

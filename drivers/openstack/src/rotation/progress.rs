@@ -77,7 +77,11 @@ pub(super) fn open_tokens(state: &mut State) -> Result<(), Error> {
     let Some(lost) = state.slots.values().find(is_lost) else { return Ok(()) };
     let renews = state.head.rotation.as_ref().is_some_and(|rotation| rotation.renewed.is_some());
     let may_lack_quorum = state.masters().filter(is_lost).count() > 1 || state.is_permanent(lost);
-    let remedy = if renews && may_lack_quorum {
+    // A replacement needs the API, which only this rotation could open to the members again.
+    let is_locked_out = state.head.causes.contains_key(Code::CaUnknown.part());
+    let remedy = if is_locked_out && lost.is_master() && !renews {
+        "restore a later backup of the members or, if there is none, restore a snapshot"
+    } else if renews && may_lack_quorum {
         "replace that node first or, if the API is down, restore a snapshot"
     } else if renews && !is_between_phases(state) {
         return Ok(());
