@@ -47,6 +47,12 @@ fn problems_in(summary: &str) -> &str {
     entries.split("[warning").next().unwrap_or_default()
 }
 
+fn asks_for_upgrade(refusal: &str) -> bool {
+    ["unfinished upgrade", "cannot upgrade", "first upgrade the cluster"]
+        .iter()
+        .any(|words| refusal.contains(words))
+}
+
 /// Prefers the node that has stopped the last operation. Each refusal moves on to another unhealthy one.
 fn node_to_replace<'a>(health: &'a str, reason: &'a str, refusal: &str, refusals: usize) -> Option<&'a str> {
     let obstacle = reason.split_once(": node ").and_then(|(_, rest)| named_node(rest, 0));
@@ -260,12 +266,7 @@ impl Run {
                 Action::RestoreSnapshot
             }
             _ if refusal.contains("go to three masters first") => Action::MasterCount,
-            _ if ["unfinished upgrade", "cannot upgrade", "first upgrade the cluster"]
-                .iter()
-                .any(|words| refusal.contains(words)) =>
-            {
-                Action::Upgrade
-            }
+            _ if asks_for_upgrade(refusal) => Action::Upgrade,
             Some(node) if refusal.is_empty() || round.is_multiple_of(2) => {
                 match requests::replace(&self.member, node, 0).await? {
                     // The node that has stopped the operation is gone.
