@@ -115,6 +115,9 @@ pub(crate) struct Head {
     /// The last operation that has started new masters after a hibernation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub woken_by: Option<String>,
+    /// Set by a wake-up, until upkeep finds no Node from before the hibernation.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_have_former_nodes: bool,
 }
 
 /// The stage of a cluster that has no working master because of a hibernation.
@@ -149,6 +152,7 @@ impl Head {
         if self.sleep.is_some() {
             self.sleep = Some(Sleep::Waking);
             self.woken_by = Some(self.operation.clone());
+            self.may_have_former_nodes = true;
         }
     }
 

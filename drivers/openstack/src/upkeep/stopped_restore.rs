@@ -28,8 +28,7 @@ pub(super) async fn finish(owned: &mut OwnedCluster<'_>, api: Option<&Api<'_>>) 
     if restore.is_pending {
         return Ok(());
     }
-    let mut orphans = api.nodes().await?;
-    orphans.retain(|node| is_orphan(owned, node));
+    let orphans = list_orphans(owned, api).await?;
     delete(api, &orphans).await?;
     if orphans.is_empty() {
         restarts::advance_after_restore(&mut owned.state, api, &restore.operation).await??;
@@ -38,13 +37,20 @@ pub(super) async fn finish(owned: &mut OwnedCluster<'_>, api: Option<&Api<'_>>) 
 }
 
 /// Deletes the workers' Nodes from before a hibernation, which a wake-up that fails leaves behind.
-async fn finish_wake_up(owned: &OwnedCluster<'_>, api: Option<&Api<'_>>) -> Result<(), Error> {
+async fn finish_wake_up(owned: &mut OwnedCluster<'_>, api: Option<&Api<'_>>) -> Result<(), Error> {
     let head = &owned.state.head;
-    let has_woken = head.woken_by.is_some() && head.sleep.is_none();
-    let Some(api) = api.filter(|_| has_woken) else { return Ok(()) };
-    let mut orphans = api.nodes().await?;
-    orphans.retain(|node| !node.is_ready && is_orphan(owned, node));
+    let is_due = head.may_have_former_nodes && head.sleep.is_none();
+    let Some(api) = api.filter(|_| is_due) else { return Ok(()) };
+    let mut orphans = list_orphans(owned, api).await?;
+    owned.state.head.may_have_former_nodes = !orphans.is_empty();
+    orphans.retain(|node| !node.is_ready);
     delete(api, &orphans).await
+}
+
+async fn list_orphans(owned: &OwnedCluster<'_>, api: &Api<'_>) -> Result<Vec<KnownNode>, Error> {
+    let mut nodes = api.nodes().await?;
+    nodes.retain(|node| is_orphan(owned, node));
+    Ok(nodes)
 }
 
 async fn delete(api: &Api<'_>, nodes: &[KnownNode]) -> Result<(), Error> {
