@@ -43,6 +43,36 @@ struct Resync<'a> {
     notes: Vec<String>,
 }
 
+/// What the masters' servers tell about a hibernation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Activity {
+    /// The records show a hibernation, and no master has served since.
+    Asleep,
+    /// The records show a hibernation, but masters may have served since.
+    Woken,
+    Awake,
+}
+
+impl Activity {
+    /// `may_be_old` tells that the members may have been restored since the records were written.
+    fn of(owned: &OwnedCluster<'_>, servers: &BTreeMap<NodeId, FoundServer>, may_be_old: bool) -> Self {
+        let state = &owned.state;
+        let is_recorded = |id: &NodeId, server: &FoundServer| {
+            state.slots.get(id).is_some_and(|slot| slot.server.as_ref() == Some(&server.id))
+        };
+        let masters = Vec::from_iter(servers.iter().filter(|(id, _)| id.group == MASTERS));
+        // The records of a wake-up that has stopped are right, and only it or a hibernation can go on from
+        // them.
+        let is_still_waking = state.head.sleep == Some(Sleep::Waking)
+            && masters.iter().all(|(id, server)| is_recorded(id, server))
+            && !(may_be_old && audit::is_starting_to_wake(state));
+        if masters.is_empty() || is_still_waking {
+            return if state.head.sleep.is_some() { Self::Asleep } else { Self::Awake };
+        }
+        if owned.desired.is_hibernated { Self::Woken } else { Self::Awake }
+    }
+}
+
 pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Error> {
     if !owned.state.head.initialized || owned.state.config.is_none() {
         let sentence = "the records show no master that has booted, so this cluster can only be deleted";
@@ -69,18 +99,8 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         owned.state.change(owned.now_ms, &[Change::Forget(serial)])?;
         notes.push(format!("the {name} is at none of the cluster's ports, and stays yours"));
     }
-    let has_master_servers = servers.keys().any(|id| id.group == MASTERS);
-    let has_new_masters = servers.iter().any(|(id, server)| {
-        id.group == MASTERS
-            && owned.state.slots.get(id).is_none_or(|slot| slot.server.as_ref() != Some(&server.id))
-    });
-    // The records of a wake-up that has stopped are right, and only it or a hibernation can go on from them.
-    let is_still_waking = owned.state.head.sleep == Some(Sleep::Waking)
-        && !has_new_masters
-        && !(may_be_old && audit::is_starting_to_wake(&owned.state));
-    let has_served = has_master_servers && !is_still_waking;
-    let stays_asleep = owned.state.head.sleep.is_some() && !has_served;
-    let has_woken = has_served && owned.desired.is_hibernated;
+    let activity = Activity::of(&owned, &servers, may_be_old);
+    let has_woken = activity == Activity::Woken;
     if has_woken {
         owned.state.head.sleep = None;
         // Those masters may have newer data, so only a request may start others from the snapshot.
@@ -98,12 +118,12 @@ pub(crate) async fn survey(mut owned: OwnedCluster<'_>) -> Result<Findings, Erro
         notes,
     };
     // A hibernated cluster wakes at its recorded size, not at that of its servers.
-    if !stays_asleep {
+    if activity != Activity::Asleep {
         for (id, server) in &servers {
             resync.adopt(id, server).await?;
         }
         resync.forget(&gone);
-        resync.infer_masters(has_master_servers);
+        resync.infer_masters(servers.keys().any(|id| id.group == MASTERS));
     }
     for resource in &unused {
         resync.notes.push(format!("no node uses the {resource}, which will be deleted"));
