@@ -101,9 +101,9 @@ pub(crate) async fn start(owned: &mut OwnedCluster<'_>, snapshot: Option<&Snapsh
 /// Whether a master has booted with this definition before. Only then does the snapshot have its kubeadm
 /// configuration, which founders do not upload.
 fn is_unchanged(slot: &Slot) -> bool {
-    let Some(Slot { machine: last, .. }) = slot.last_booted() else { return false };
     let next = &slot.machine;
-    last.node.image == next.node.image && last.kube_tag == next.kube_tag && last.definition == next.definition
+    slot.last_booted_with_image()
+        .is_some_and(|last| last.kube_tag == next.kube_tag && last.definition == next.definition)
 }
 
 /// Whether etcd's volume still has the data. It is attached to nothing, so its user may have deleted it.

@@ -65,6 +65,5 @@ pub(crate) async fn roll_back(owned: &mut OwnedCluster<'_>) -> Result<bool, Erro
 
 /// Whether a master has the image of its last server that has booted, and another definition.
 fn differs_only_in_settings(slot: &Slot) -> bool {
-    let Some(Slot { machine: last, .. }) = slot.last_booted() else { return false };
-    last.node.image == slot.machine.node.image && last.definition != slot.machine.definition
+    slot.last_booted_with_image().is_some_and(|last| last.definition != slot.machine.definition)
 }

@@ -294,4 +294,10 @@ impl Slot {
     pub(crate) fn last_booted(&self) -> Option<&Self> {
         if self.boot == Boot::Up { Some(self) } else { self.former.as_ref()?.slot.last_booted() }
     }
+
+    /// The definition of the last server that has booted, if that had the present image.
+    pub(crate) fn last_booted_with_image(&self) -> Option<&Machine> {
+        let last = &self.last_booted()?.machine;
+        (last.node.image == self.machine.node.image).then_some(last)
+    }
 }
