@@ -60,6 +60,19 @@ async fn the_version_is_held_until_all_members_are_upgraded_and_the_operator_fin
 }
 
 #[tokio::test]
+async fn no_owner_is_asked_for_an_inspection_before_the_upgrade_is_finalized() {
+    let mut group = released_data().await;
+    start(&mut group, &[1, 2, 3], false).await;
+    let clusters = group.get(1, "/v1/clusters").await.unwrap();
+    let path = format!("/console/clusters/{}/inspection", clusters["clusters"][0]["uuid"].as_str().unwrap());
+    let is_held =
+        async || group.get(1, &path).await.is_err_and(|error| error.to_string().contains("finalized"));
+    assert!(is_held().await);
+    group.command(1, &["upgrade", "finalize"]).await.unwrap();
+    assert!(!is_held().await);
+}
+
+#[tokio::test]
 async fn auto_finalize_raises_the_version_when_the_last_member_is_upgraded() {
     let mut group = released_data().await;
     start(&mut group, &[1, 2], true).await;
