@@ -15,6 +15,11 @@ fn testkit() -> String {
     variable("TESTKIT").unwrap_or_else(|| cargo::program("testkit"))
 }
 
+/// Builds `testkit` if no earlier task has.
+pub(crate) fn build_kit() -> Result<()> {
+    if files::exists(&testkit()) { Ok(()) } else { cargo::build(&["testkit"]) }
+}
+
 /// Lets a Python test import the kit.
 pub(crate) fn kit_variables() -> Variables {
     vec![("TESTKIT", testkit()), ("PYTHONPATH", checkout("tests/kit"))]

@@ -177,6 +177,9 @@ pub(crate) fn task(arguments: &[&str]) -> Result<()> {
         ["start" | "lose" | "restart" | "members" | "magnum" | "pass-days" | "remove-servers", ..]
             if !namespace::is_inside() =>
         {
+            if arguments[0] == "members" {
+                members::build_kit()?;
+            }
             if arguments == ["magnum"] {
                 cluster_api::install()?;
                 magnum::install()?;
