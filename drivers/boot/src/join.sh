@@ -17,7 +17,7 @@ send() {
     [ -z "${JOIN_TOKEN:-}" ] || [ ! -s "$folder/rotation.claim" ] || claim=$folder/rotation.claim
     for proxy in '' "$(<"$folder/join.proxy")"; do
         status=$(printf '{"token": "%s", "claim": "%s", %s}' "${JOIN_TOKEN:-$(<"$folder/join.token")}" "$(<"$claim")" "$1" |
-            curl -sS -m 30 --connect-timeout 10 -x "$proxy" --cacert "$folder/join.crt" -H 'Content-Type: application/json' -d @- \
+            curl -sS -m 30 --connect-timeout 10 -x "$proxy" --cacert "$folder/${trusted:-join.crt}" -H 'Content-Type: application/json' -d @- \
                 -o "$folder/join.${output:-response}" -w '%{http_code}' "$(<"$folder/join.url")" 2>"$folder/join.error") && echo "$status" && return
     done
     echo 000
@@ -43,18 +43,21 @@ enable_resumption() {
 }
 
 fetch() {
-    local version systemd=false status
+    local version systemd=false status trusted=''
     enable_resumption
     [ ! -e "$folder/booted" ] || { finish SUCCESS "it is up" && return; }
     [ ! -s "$folder/setup" ] || exec bash "$folder/setup"
     version=$(kubeadm version -o short | tr -cd '[:alnum:].+-')
     [[ $(containerd config dump) != *"SystemdCgroup = true"* ]] || systemd=true
+    # Reading the system's CAs takes most of a poll's processor time, so they are added only after a failure.
+    [ ! -s "$folder/cloud.crt" ] || trusted=cloud.crt
     while [ "$SECONDS" -lt "$patience" ]; do
         status=$(send "\"kubeadm_version\": \"$version\", \"systemd_cgroups\": $systemd")
         case $status in
         200) sync "$folder/join.response" && mv "$folder/join.response" "$folder/setup" && exec bash "$folder/setup" ;;
         204) sleep 1 ;;
         400) cat "$folder/join.response" && break ;;
+        000) if [ -n "$trusted" ]; then trusted=''; else complain "$status"; fi ;;
         *) complain "$status" ;;
         esac
     done

@@ -16,16 +16,17 @@ mark_master() {
         kube taint node "$(name)" --overwrite node-role.kubernetes.io/control-plane=:NoSchedule
 }
 
+read_provider() { provider=$(kube get node "$(name)" -o 'jsonpath={.spec.providerID}'); }
+
 # A Node's provider ID cannot change, so a replaced server registers again.
 register_again() {
     local provider await_pause=0.5
     systemctl stop jeroboam-routes 2>/dev/null || true
     [ "$POD_NETWORK" != built-in ] || systemd-run -q --collect -u jeroboam-routes -p Restart=always -p RestartSec=3 bash "$folder/boot" sync_routes_only
-    await 120 "the Node" kube get node "$(name)"
-    provider=$(kube get node "$(name)" -o 'jsonpath={.spec.providerID}')
+    await 120 "the Node" read_provider
     if ! grep -qF "\"$provider\"" "$folder/init.yaml"; then
         await 300 "the removal of the former Node" kube delete node "$(name)" --ignore-not-found
-        systemctl restart kubelet
+        restart_kubelet
     fi
     await 300 "the Node" mark_master
     [ "$POD_NETWORK" = built-in ] || return 0
@@ -48,18 +49,43 @@ await_control_plane() {
     await 240 "the scheduler" is_serving kube-scheduler 10259
 }
 
+has_kubelet_certificate() {
+    local directory
+    directory=$(sed -nE 's/.*--cert-dir=([^ "]+).*/\1/p' /var/lib/kubelet/kubeadm-flags.env)
+    [ -s "${directory:-/var/lib/kubelet/pki}/kubelet-client-current.pem" ]
+}
+
 # kubeadm lets the kubelet renew its certificate only if it has got its first one, and otherwise does nothing. The user may have turned that
 # renewal off.
 finalize_kubelet() {
-    local await_pause=0.5 directory
+    local await_pause=0.5
+    ! grep -q kubelet-client-current.pem /etc/kubernetes/kubelet.conf || return 0
     ! grep -qE -- '--rotate[-_]certificates=false' /var/lib/kubelet/kubeadm-flags.env || return 0
     ! grep -q '^rotateCertificates: false' /var/lib/kubelet/config.yaml || return 0
-    directory=$(sed -nE 's/.*--cert-dir=([^ "]+).*/\1/p' /var/lib/kubelet/kubeadm-flags.env)
-    await 300 "the kubelet's certificate" test -s "${directory:-/var/lib/kubelet/pki}/kubelet-client-current.pem"
+    await 300 "the kubelet's certificate" has_kubelet_certificate
     run_kubeadm init phase kubelet-finalize all --config "$folder/init.yaml"
 }
 
-api_is_live() { kubectl --request-timeout 5s --server "https://$ADDRESS:$API_PORT" get --raw /livez; }
+# kubeadm's last phase restarts the kubelet too, and each start takes seconds. So that phase runs now if it can.
+restart_kubelet() {
+    systemctl stop kubelet
+    if has_kubelet_certificate; then finalize_kubelet; fi
+    systemctl start kubelet
+}
+
+# ask_api PATH: asks this master's API server. Starting kubectl for each attempt would slow that server's start.
+ask_api() {
+    curl -sS -m 5 --noproxy '*' --cacert "$pki/ca.crt" --cert "$folder/admin.crt" --key "$folder/admin.key" "https://$ADDRESS:$API_PORT$1"
+}
+
+# Its error has the checks that fail.
+api_is_live() {
+    local checks
+    checks=$(ask_api /livez) || return 1
+    [ "$checks" != ok ] || return 0
+    grep -v '^\[+\]' <<<"$checks" >&2
+    return 1
+}
 
 # The data still has the Leases of the former masters, and this master would wait 15 s for them to expire. If a webhook refuses the write, that
 # wait is all that it costs.
@@ -88,7 +114,7 @@ resume_control_plane() {
     # Since 1.34.8, the phase wait-control-plane also writes a ClusterRoleBinding.
     run_kubeadm init --config "$folder/init.yaml" --skip-phases \
         wait-control-plane,upload-config,upload-certs,mark-control-plane,bootstrap-token,kubelet-finalize,addon,show-join-command
-    await 240 "the API server" api_is_live
+    await_pause=0.5 await 240 "the API server" api_is_live
     release_former_leases
     await_control_plane
     # The owner may have to exempt the Node from webhooks

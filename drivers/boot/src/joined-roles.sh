@@ -3,11 +3,6 @@
 # reach a webhook before its API server is up. So a second one without webhooks, which only this master can call, writes the roles.
 # shellcheck shell=bash disable=SC2154,SC2153 # common.sh and the node's settings define these variables
 
-lacks_roles() {
-    [[ $(curl -s -m 5 --noproxy '*' --cacert "$pki/ca.crt" --cert "$folder/admin.crt" --key "$folder/admin.key" \
-        "https://$ADDRESS:$API_PORT/readyz") == *"[-]poststarthook/rbac/bootstrap-roles"* ]]
-}
-
 write_roles() (
     local port=$((API_PORT == 6444 ? 6445 : 6444)) flag
     local edits=(-e 's/\(name\|component\): kube-apiserver$/\1: jeroboam-roles/' -e "s/\([Pp]ort[=:] *\)$API_PORT$/\1$port/")
@@ -25,13 +20,12 @@ write_roles() (
 
 # Runs beside kubeadm, until the API server is ready. The roles normally take a few seconds, and the API server gives up after 30.
 watch_roles() {
-    local failures=0
+    local failures=0 readiness
     while [ "$SECONDS" -lt 1800 ] && sleep 3; do
-        if lacks_roles; then
-            [ $((++failures % 5)) != 0 ] || write_roles
-        elif api_is_ready "$ADDRESS" >/dev/null 2>&1; then
-            return
-        fi
+        readiness=$(ask_api /readyz 2>/dev/null) || continue
+        [ "$readiness" != ok ] || return 0
+        [[ $readiness == *"[-]poststarthook/rbac/bootstrap-roles"* ]] || continue
+        [ $((++failures % 5)) != 0 ] || write_roles
     done
 }
 

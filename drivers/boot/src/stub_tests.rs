@@ -6,7 +6,7 @@ use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, process::Comm
 use certificates::CertificateAuthority;
 use tempfile::TempDir;
 
-use super::{COMMON, JOINED_NODE, MESOS, POD_CHECK, SWARM};
+use super::{COMMON, JOIN_CLIENT, JOINED_NODE, MESOS, POD_CHECK, SWARM};
 
 const KUBEADM: &str = include_str!("kubeadm.sh");
 
@@ -551,4 +551,74 @@ fn a_joining_master_gets_the_labels_that_the_webhooks_pod_selects_before_it_wait
     let calls = node.read("calls");
     let expected = format!("label --overwrite -- node master-000001 {labels}\nkubectl listening\n");
     assert!(calls.ends_with(&expected), "{calls}");
+}
+
+#[test]
+fn a_resumed_master_finalizes_its_kubelet_once_and_in_its_restart_if_it_can() {
+    let resume = include_str!("joined-resume.sh").replace("/var/lib/", "/etc/");
+    let stubs = "run_kubeadm() { kubeadm finalize; echo kubelet-client-current.pem >$folder/../kubernetes/kubelet.conf; }
+        restart_kubelet; echo key >$folder/../kubelet/pki/kubelet-client-current.pem; finalize_kubelet";
+    let [stop, start, finalize] = ["systemctl stop kubelet", "systemctl start kubelet", "kubeadm finalize"];
+    let cases = [
+        ("key", "", vec![stop, finalize, start]),
+        ("", "", vec![stop, start, finalize]),
+        ("key", "rotateCertificates: false", vec![stop, start]),
+    ];
+    for (certificate, configuration, expected) in cases {
+        let node = Node::with(&["kubeadm"]);
+        node.write("etc/kubelet/pki/kubelet-client-current.pem", certificate);
+        node.write("etc/kubelet/config.yaml", configuration);
+        node.write("etc/kubelet/kubeadm-flags.env", "");
+        node.write("etc/kubernetes/kubelet.conf", "");
+        assert!(node.call(&[COMMON, &resume], stubs));
+        assert_eq!(Vec::from_iter(node.read("calls").lines()), expected);
+    }
+}
+
+#[test]
+fn an_api_server_that_is_not_live_is_reported_with_its_failing_checks() {
+    let node = Node::with(&[]);
+    let parts = [COMMON, include_str!("joined-resume.sh"), "pki= ADDRESS= API_PORT=\n"];
+    node.stub("curl", "printf '[+]ping ok\\n[-]etcd failed\\n'");
+    assert!(!node.call(&parts, "await 0 it api_is_live"));
+    assert_eq!(node.read("etc/jeroboam/reason"), "it did not come up in time: [-]etcd failed\n");
+    node.stub("curl", "printf ok");
+    assert!(node.call(&parts, "await 0 it api_is_live"));
+}
+
+#[test]
+fn roles_are_written_only_after_five_polls_that_miss_them() {
+    let parts = [COMMON, include_str!("joined-roles.sh")];
+    let lacking = "[-]poststarthook/rbac/bootstrap-roles";
+    for (checks, polls, writes) in [(lacking, 4, 0), (lacking, 5, 1), ("[-]etcd", 5, 0)] {
+        let node = Node::with(&["sleep", "write"]);
+        let stubs = format!(
+            "ask_api() {{ if [ $(grep -c sleep $folder/../../calls) -le {polls} ]; then echo '{checks}'; else echo ok; fi; }}
+            write_roles() {{ write; }}; watch_roles"
+        );
+        assert!(node.call(&parts, &stubs));
+        assert_eq!(node.read("calls").matches("write").count(), writes, "{checks} {polls}");
+    }
+}
+
+#[test]
+fn the_join_client_adds_the_systems_cas_if_those_of_the_cloud_do_not_verify_the_members() {
+    for (verifying, expected) in [("cloud.crt", &["cloud.crt"][..]), ("join.crt", &["cloud.crt", "join.crt"])]
+    {
+        let node = Node::with(&["kubeadm", "containerd", "sync"]);
+        for file in ["cloud.crt", "join.claim", "join.token", "join.url"] {
+            node.write(&format!("etc/jeroboam/{file}"), "x");
+        }
+        node.write("etc/jeroboam/join.proxy", "");
+        node.write("etc/jeroboam/join.response", "exit 0");
+        node.stub(
+            "curl",
+            &format!("cat >/dev/null; case \"$*\" in */{verifying}*) echo 200 ;; *) exit 60 ;; esac"),
+        );
+        assert!(node.call(&[JOIN_CLIENT], "exit 1"));
+        let calls = node.read("calls");
+        let mut used = Vec::from_iter(calls.split([' ', '/']).filter(|word| word.ends_with(".crt")));
+        used.dedup();
+        assert_eq!(used, expected);
+    }
 }
