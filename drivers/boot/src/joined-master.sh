@@ -196,5 +196,5 @@ boot() {
     [ "$START" != join ] || await_token_webhook
     [ "$START" != init ] || check_dns
     [ "$START" != snapshot ] || await 300 "the removal of the former masters" forget_other_masters
-    [ "$START" = init ] || try_shared_objects || daemon shared-objects retry_shared_objects
+    [ "$START" = init ] || write_shared_objects
 }

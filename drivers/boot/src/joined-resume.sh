@@ -181,3 +181,11 @@ retry_shared_objects() {
     sleep 60
     try_shared_objects && systemctl disable -q --now jeroboam-shared-objects
 }
+
+# Founders have the definition of the snapshot's masters. So unless the CA has been renewed, the workers need not wait for this.
+write_shared_objects() {
+    if [ -z "$FOUNDERS" ] || ! has_own_ca; then
+        try_shared_objects && return
+    fi
+    daemon shared-objects retry_shared_objects
+}

@@ -587,17 +587,39 @@ fn an_api_server_that_is_not_live_is_reported_with_its_failing_checks() {
 }
 
 #[test]
-fn roles_are_written_only_after_five_polls_that_miss_them() {
-    let parts = [COMMON, include_str!("joined-roles.sh")];
+fn roles_are_written_after_five_polls_that_miss_them_and_by_a_founder_only_after_an_exit() {
+    let roles = include_str!("joined-roles.sh").replace("/var/log/", "/etc/");
     let lacking = "[-]poststarthook/rbac/bootstrap-roles";
-    for (checks, polls, writes) in [(lacking, 4, 0), (lacking, 5, 1), ("[-]etcd", 5, 0)] {
+    let cases = [
+        ("", 0, lacking, 4, 0),
+        ("", 0, lacking, 5, 1),
+        ("", 0, "[-]etcd", 5, 0),
+        ("a=b", 0, lacking, 5, 0),
+        ("a=b", 1, lacking, 5, 1),
+    ];
+    for case @ (founders, restarts, checks, polls, writes) in cases {
         let node = Node::with(&["sleep", "write"]);
+        node.write(&format!("etc/pods/kube-system_kube-apiserver-m_1/kube-apiserver/{restarts}.log"), "");
         let stubs = format!(
             "ask_api() {{ if [ $(grep -c sleep $folder/../../calls) -le {polls} ]; then echo '{checks}'; else echo ok; fi; }}
-            write_roles() {{ write; }}; watch_roles"
+            write_roles() {{ write; }}; FOUNDERS={founders} watch_roles"
         );
-        assert!(node.call(&parts, &stubs));
-        assert_eq!(node.read("calls").matches("write").count(), writes, "{checks} {polls}");
+        assert!(node.call(&[COMMON, &roles], &stubs));
+        assert_eq!(node.read("calls").matches("write").count(), writes, "{case:?}");
+    }
+}
+
+#[test]
+fn only_a_founder_with_the_published_ca_leaves_the_shared_objects_to_the_service() {
+    for (founders, has_own_ca, expected) in [("a=b", true, "later"), ("a=b", false, "now"), ("", true, "now")]
+    {
+        let node = Node::with(&["now", "later"]);
+        let stubs = format!(
+            "has_own_ca() {{ {has_own_ca}; }}; try_shared_objects() {{ now; }}; daemon() {{ later; }}
+            FOUNDERS={founders} write_shared_objects"
+        );
+        assert!(node.call(&[COMMON, include_str!("joined-resume.sh")], &stubs));
+        assert_eq!(node.read("calls").trim(), expected);
     }
 }
 
