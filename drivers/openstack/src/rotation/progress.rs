@@ -63,8 +63,14 @@ pub(super) fn begin(
     })
 }
 
-/// Fails if a node would not follow. Replacing it needs a valid CA, so a renewal goes to the other nodes
-/// first.
+/// Whether a node has no secret with which it could follow. A worker that has never booted is removed by the
+/// next change.
+fn is_lost(slot: &Slot) -> bool {
+    slot.claim.is_none() && (slot.is_master() || slot.boot == Boot::Up)
+}
+
+/// Fails if a node would not follow. Replacing it needs the API. So if the CA has expired, or the members are
+/// locked out, the first phase goes to the other nodes before that.
 pub(super) fn open_tokens(state: &mut State) -> Result<(), Error> {
     for slot in state.slots.values() {
         if let Some(claim) = &slot.claim {
@@ -72,18 +78,16 @@ pub(super) fn open_tokens(state: &mut State) -> Result<(), Error> {
             state.followers.entry(claim.clone()).or_insert(new).is_only_for_errand = false;
         }
     }
-    // A worker that has never booted is removed by the next change.
-    let is_lost = |slot: &&Slot| slot.claim.is_none() && (slot.is_master() || slot.boot == Boot::Up);
-    let Some(lost) = state.slots.values().find(is_lost) else { return Ok(()) };
+    let Some(lost) = state.slots.values().find(|slot| is_lost(slot)) else { return Ok(()) };
     let renews = state.head.rotation.as_ref().is_some_and(|rotation| rotation.renewed.is_some());
-    let may_lack_quorum = state.masters().filter(is_lost).count() > 1 || state.is_permanent(lost);
-    // A replacement needs the API, which only this rotation could open to the members again.
+    let may_lack_quorum =
+        state.masters().filter(|slot| is_lost(slot)).count() > 1 || state.is_permanent(lost);
     let is_locked_out = state.head.causes.contains_key(Code::CaUnknown.part());
     let remedy = if is_locked_out && lost.is_master() && !renews {
         "restore a later backup of the members or, if there is none, restore a snapshot"
     } else if renews && may_lack_quorum {
         "replace that node first or, if the API is down, restore a snapshot"
-    } else if renews && !is_between_phases(state) {
+    } else if (renews || is_locked_out) && !is_between_phases(state) {
         return Ok(());
     } else {
         "replace that node first"
@@ -178,7 +182,8 @@ pub(crate) fn verdict(state: &State, now_ms: u64) -> Verdict {
         _ if rotation.is_switching => format!("waiting for nodes to switch to the new CA: {names}"),
         _ if rotation.awaits_user => format!(
             "waiting for you to notify the nodes, because they have a newer CA than the records; with a kubeconfig \
-             that still works, run `kubectl annotate nodes --all --overwrite jeroboam.rotation={}`",
+             that still works, {}run `kubectl annotate nodes --all --overwrite jeroboam.rotation={}`",
+            advise_drain(state),
             rotation.phase_ms
         ),
         Some(problem) => format!("waiting for nodes to trust both CAs: {names}; {problem}"),
@@ -188,6 +193,12 @@ pub(crate) fn verdict(state: &State, now_ms: u64) -> Verdict {
         return Verdict::Failed(format!("timed out after {} minutes {waiting}", PHASE_MS / 60_000));
     }
     Verdict::Working(waiting)
+}
+
+/// Returns the clause that names the workers which the first phase cuts off, if there are any.
+fn advise_drain(state: &State) -> String {
+    let names = summary(state.slots.values().filter(|slot| is_lost(slot)).map(Slot::name), ", ");
+    if names.is_empty() { names } else { format!("drain {names}, which will be cut off, and then ") }
 }
 
 /// `names` are the nodes that have yet to complete the stage.
