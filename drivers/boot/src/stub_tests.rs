@@ -639,7 +639,9 @@ fn the_join_client_adds_the_systems_cas_if_those_of_the_cloud_do_not_verify_the_
         );
         assert!(node.call(&[JOIN_CLIENT], "exit 1"));
         let calls = node.read("calls");
-        let mut used = Vec::from_iter(calls.split([' ', '/']).filter(|word| word.ends_with(".crt")));
+        let words =
+            calls.lines().filter(|call| call.starts_with("curl")).flat_map(|call| call.split([' ', '/']));
+        let mut used = Vec::from_iter(words.filter(|word| word.ends_with(".crt")));
         used.dedup();
         assert_eq!(used, expected);
     }
