@@ -4,6 +4,11 @@
 # master of a restore. Only the founders of a wake-up boot together, all with `snapshot`.
 # shellcheck shell=bash disable=SC2154,SC2153,SC2034 # common.sh and the node's settings define and use these variables
 
+# ask_api PATH: asks this master's API server. Starting kubectl for each attempt would slow that server's start.
+ask_api() {
+    curl -sS -m 5 --noproxy '*' --cacert "$pki/ca.crt" --cert "$folder/admin.crt" --key "$folder/admin.key" "https://$ADDRESS:$API_PORT$1"
+}
+
 # A service: a new trust arrives in a Secret. systemd restarts it when the watch ends.
 follow() {
     local trust

@@ -73,11 +73,6 @@ restart_kubelet() {
     systemctl start kubelet
 }
 
-# ask_api PATH: asks this master's API server. Starting kubectl for each attempt would slow that server's start.
-ask_api() {
-    curl -sS -m 5 --noproxy '*' --cacert "$pki/ca.crt" --cert "$folder/admin.crt" --key "$folder/admin.key" "https://$ADDRESS:$API_PORT$1"
-}
-
 # Its error has the checks that fail.
 api_is_live() {
     local checks

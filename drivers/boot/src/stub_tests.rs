@@ -578,7 +578,12 @@ fn a_resumed_master_finalizes_its_kubelet_once_and_in_its_restart_if_it_can() {
 #[test]
 fn an_api_server_that_is_not_live_is_reported_with_its_failing_checks() {
     let node = Node::with(&[]);
-    let parts = [COMMON, include_str!("joined-resume.sh"), "pki= ADDRESS= API_PORT=\n"];
+    let parts = [
+        COMMON,
+        include_str!("joined-master.sh"),
+        include_str!("joined-resume.sh"),
+        "pki= ADDRESS= API_PORT=\n",
+    ];
     node.stub("curl", "printf '[+]ping ok\\n[-]etcd failed\\n'");
     assert!(!node.call(&parts, "await 0 it api_is_live"));
     assert_eq!(node.read("etc/jeroboam/reason"), "it did not come up in time: [-]etcd failed\n");
