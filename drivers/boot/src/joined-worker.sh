@@ -38,8 +38,8 @@ boot() {
         start_containerd /var/lib/containerd
         clean_up
         write_kubeconfig "$folder/discovery.conf" "$(endpoint)" "$(credentials)"
-        # In a new cluster, the first master is still booting.
-        await "$([ "$START" = init ] && echo 1800 || echo 300)" "the API server" can_join
+        # In a new cluster and in a wake-up, the first masters are still booting.
+        await "$([[ $START == init || $START == snapshot ]] && echo 1800 || echo 300)" "the API server" can_join
         [ "$POD_NETWORK" != built-in ] || daemon network prepare_pod_routes
         run_kubeadm join --config "$folder/join.yaml"
         touch "$folder/joined"

@@ -205,7 +205,7 @@ fn is_due(state: &State, slot: &Slot) -> bool {
     }
     if !slot.is_master() {
         // It must not join the state that a restore is discarding.
-        return state.restoring().is_none();
+        return state.restoring().is_none() || state.admits_workers_early();
     }
     if !Phase::of(state, slot).admits_script() || state.awaits_founders() {
         return false;

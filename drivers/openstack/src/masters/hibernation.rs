@@ -3,8 +3,10 @@
 //! A single master with a volume for etcd wakes from that volume. All others wake from a snapshot, which
 //! several masters [restore together](crate::records::founding) if they can.
 
+use drivers_cloud::kubeadm;
 use drivers_core::Error;
-use model::{operation::RestoreTarget, snapshot::Snapshot};
+use infrastructure::Role;
+use model::{cluster_secrets::Purpose, operation::RestoreTarget, snapshot::Snapshot};
 use openstack_client::Collection;
 
 use super::{
@@ -18,6 +20,9 @@ use crate::{
     owner::OwnedCluster,
     records::{founding::Founding, groups, head::Sleep, slot::Slot, state::State},
 };
+
+/// A CA that expires within this time may do so during the wake-up.
+const CA_MARGIN_MS: u64 = 3_600_000;
 
 /// Returns the only master, if etcd's data outlives its server.
 fn pinned(state: &State) -> Option<&Slot> {
@@ -85,6 +90,7 @@ pub(crate) async fn start(owned: &mut OwnedCluster<'_>, snapshot: Option<&Snapsh
         return Err(Error::Refused(reason.to_owned()));
     };
     let is_first_attempt = owned.state.restoring().is_none();
+    let admits_workers = can_admit_workers(owned).await?;
     restore::begin(owned, RestoreTarget { snapshot, zone: None }).await?;
     // A single master needs no other to succeed, so it goes first wherever a failure is likely.
     let starts_together =
@@ -94,8 +100,31 @@ pub(crate) async fn start(owned: &mut OwnedCluster<'_>, snapshot: Option<&Snapsh
         restore.has_stale_workers = false;
         restore.is_unfinished = false;
         restore.founding = starts_together.then_some(Founding::Awaited { since_ms: None });
+        restore.admits_workers = starts_together && admits_workers;
     }
     Ok(())
+}
+
+/// Whether new workers can join as soon as the API responds, before any master has finished its boot.
+async fn can_admit_workers(owned: &OwnedCluster<'_>) -> Result<bool, Error> {
+    let OwnedCluster { desired, state, .. } = owned;
+    // The masters of an unfinished hibernation may still respond.
+    let has_old_servers =
+        state.ledger.entries().any(|entry| entry.is_leaving() && matches!(entry.role, Role::Server(_)));
+    // The labels of an adopted cluster need not tell its pod range.
+    if has_old_servers || state.head.origin.is_some() {
+        return Ok(false);
+    }
+    // kubeadm takes the CA from the cluster, where a master publishes a renewed one only late in its boot.
+    let authority = desired.authorities.in_use().open(Purpose::Cluster).await?;
+    if authority.has_expired(desired.ledger.store()?.wall_ms().saturating_add(CA_MARGIN_MS)) {
+        return Ok(false);
+    }
+    // The former workers' Nodes still hold their parts of that range, and each master needs a new one.
+    let nodes = desired.groups.iter().map(groups::size).fold(0, usize::saturating_add);
+    let needed = u32::try_from(nodes.saturating_mul(2)).unwrap_or(u32::MAX);
+    let ranges = kubeadm::ranges(&desired.spec.labels, desired.template.network_driver.as_deref());
+    Ok(ranges.is_ok_and(|ranges| ranges.check_capacity(needed).is_ok()))
 }
 
 /// Whether a master has booted with this definition before. Only then does the snapshot have its kubeadm

@@ -48,6 +48,10 @@ pub(crate) async fn begin(owned: &mut OwnedCluster<'_>, target: RestoreTarget<'_
     if drops_volume && let Some(volume) = state.ledger.live(&Role::DataVolume(first.id.clone())) {
         state.change(owned.now_ms, &[Change::Condemn(volume.serial)])?;
     }
+    // A kubelet registers only once, so these would have no Node in the new data.
+    if state.admits_workers_early() {
+        state.remove_workers(|_| true);
+    }
     let snapshot = target.snapshot;
     state.head.restore = Some(Restore {
         operation: state.head.operation.clone(),
@@ -55,6 +59,7 @@ pub(crate) async fn begin(owned: &mut OwnedCluster<'_>, target: RestoreTarget<'_
         parts: snapshot.contents.as_ref().map_or(0, |contents| contents.parts),
         is_pending: true,
         founding: None,
+        admits_workers: false,
         has_stale_workers: true,
         is_unfinished: true,
     });

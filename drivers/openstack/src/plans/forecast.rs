@@ -82,7 +82,7 @@ impl<'a> Forecast<'a> {
             return slot.is_master() || restored.lacks(slot);
         }
         if self.operation.kind() == Kind::ClusterWake {
-            return slot.is_master() && !slot.has_booted();
+            return if slot.is_master() { !slot.has_booted() } else { self.state.admits_workers_early() };
         }
         let is_upgraded = self.operation.kind() == Kind::ClusterUpgrade && slot.machine.image == self.image;
         slot.is_among(&self.named) && !is_upgraded

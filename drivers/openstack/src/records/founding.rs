@@ -92,6 +92,11 @@ impl State {
         self.restoring().and(self.founders())
     }
 
+    /// Whether workers may join data that the next restore would discard.
+    pub(crate) fn admits_workers_early(&self) -> bool {
+        self.pending_founders().is_some() && self.restoring().is_some_and(|restore| restore.admits_workers)
+    }
+
     pub(crate) fn awaits_founders(&self) -> bool {
         self.restoring().is_some() && matches!(self.founding(), Some(Founding::Awaited { .. }))
     }

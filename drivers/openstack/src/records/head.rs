@@ -225,6 +225,9 @@ pub(crate) struct Restore {
     /// Absent if the first master starts alone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub founding: Option<Founding>,
+    /// Whether the workers get their scripts together with the founders.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub admits_workers: bool,
     /// Whether the workers that the snapshot lacks have yet to be replaced.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_stale_workers: bool,

@@ -156,15 +156,19 @@ impl Site {
         Some(())
     }
 
-    /// Returns whether `FoundersDie` has stopped this guest. It hangs, or a user deletes its server.
-    pub(super) fn strike_founder(&mut self, guest: &Guest) -> bool {
+    /// Returns whether `FoundersDie` has stopped this guest. It hangs, or a user deletes its server. From the
+    /// choice 6 on, it hangs only once it `has_booted`, before its report.
+    pub(super) fn strike_founder(&mut self, guest: &Guest, has_booted: bool) -> bool {
         let victims: &[&str] = [&["0"][..], &["2"], &["0", "1"]][self.founders_fate % 3];
         let is_victim = !guest.setting("FOUNDERS").is_empty() && victims.contains(&guest.setting("NUMBER"));
-        if !is_victim || !self.faults.contains(&Action::FoundersDie) {
+        if !is_victim
+            || has_booted != (self.founders_fate >= 6)
+            || !self.faults.contains(&Action::FoundersDie)
+        {
             return false;
         }
         self.guests.entry(guest.server.clone()).and_modify(Guest::stop);
-        if self.founders_fate >= 3 {
+        if (3..6).contains(&self.founders_fate) {
             self.cloud.destroy("servers", &guest.server);
         }
         true

@@ -380,7 +380,9 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
         {
             continue;
         }
-        if guest.phase == Phase::Booting(0) && site.lock().strike_founder(&guest) {
+        let has_booted = guest.phase == Phase::Reporting(Ok(()));
+        if (has_booted || guest.phase == Phase::Booting(0)) && site.lock().strike_founder(&guest, has_booted)
+        {
             continue;
         }
         let response = match &guest.phase {
@@ -421,7 +423,7 @@ pub(crate) async fn advance(site: &SharedSite, member: &Member) -> Result<()> {
             | (Phase::Reporting(_), Some(204 | 401))
             | (Phase::Rotating, Some(401)) => Phase::Idle,
             (Phase::Booting(tries), _) => {
-                let snapshot = if guest.setting("START") == "snapshot" {
+                let snapshot = if guest.is_master && guest.setting("START") == "snapshot" {
                     guest.fetch_snapshot(member).await?
                 } else {
                     None
