@@ -193,7 +193,11 @@ impl Action {
 
     /// The number of choices that a seed draws from.
     fn choices(self) -> usize {
-        if self >= Self::DeleteObject { 60 } else { 6 }
+        match self {
+            Self::FoundersDie => 9,
+            _ if self >= Self::DeleteObject => 60,
+            _ => 6,
+        }
     }
 
     pub(crate) fn is_lasting_fault(self) -> bool {
@@ -307,12 +311,8 @@ impl Sequence {
         let mut steps = Vec::new();
         for actions in [&[Hibernate][..], &settings_and_faults, &[Wake], &disturbances, &reactions] {
             let interrupt_s = (actions == [Wake]).then(|| 4 * below(9) as u64);
-            steps.push(Step {
-                action: actions[below(actions.len())],
-                choice: below(6),
-                interrupt_s,
-                expected: None,
-            });
+            let action = actions[below(actions.len())];
+            steps.push(Step { action, choice: below(action.choices()), interrupt_s, expected: None });
         }
         let ordinary = Self::draw(seed, length / 2);
         steps.extend(ordinary.steps);
