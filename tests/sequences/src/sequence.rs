@@ -139,7 +139,7 @@ pub(crate) enum Action {
     Webhook,
     /// The images of servers that start meanwhile give nodes that become ready, but run no pod.
     Podless,
-    /// The first, the last, or two of the masters that restore a snapshot together die before they start etcd.
+    /// The first, the last, or two of the masters that restore a snapshot together die before they start etcd or, from the choice 6 on, before their report.
     FoundersDie,
     /// The cloud refuses to delete ports, volumes, or floating IPs.
     RefuseDeletions,

@@ -53,6 +53,13 @@ pub(super) async fn review(
                 slot.name()
             )));
         }
+        if successor.is_some() && slot.claim.is_some() && others_have_unknown_keys(owned, slot).await {
+            return Err(Error::Refused(format!(
+                "cannot delete the server of {}: the masters have newer keys than the records, and would reject its \
+                 successor; rotate the CA again first or, if a master is lost, restore a snapshot",
+                slot.name()
+            )));
+        }
         // Otherwise etcd has no members, or the successor of a single master takes over its member.
         if !state.lacks_etcd() && !state.is_permanent(slot) {
             leaving.push((slot.name(), successor.is_some()));
@@ -63,6 +70,20 @@ pub(super) async fn review(
         steps.push(if *has_successor { MasterStep::Replace(name) } else { MasterStep::Remove(name) });
     }
     ask(owned, successors, membership, &steps).await
+}
+
+/// Whether the other masters have keys of a rotation that the members' backup lacked.
+async fn others_have_unknown_keys(owned: &OwnedCluster<'_>, leaving: &Slot) -> bool {
+    // Only such a rotation lets the members reach those masters again, so other replacements need not ask.
+    if owned.state.head.rotation.as_ref().is_none_or(|rotation| rotation.masters_have_key) {
+        return false;
+    }
+    for other in Vec::from_iter(owned.state.booted_masters().filter(|other| other.id != leaving.id)) {
+        if owned.has_unknown_keys(other).await {
+            return true;
+        }
+    }
+    false
 }
 
 /// Asks whether all masters may go together, with etcd's data.

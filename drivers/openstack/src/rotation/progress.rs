@@ -79,15 +79,20 @@ pub(super) fn open_tokens(state: &mut State) -> Result<(), Error> {
         }
     }
     let Some(lost) = state.slots.values().find(|slot| is_lost(slot)) else { return Ok(()) };
-    let renews = state.head.rotation.as_ref().is_some_and(|rotation| rotation.renewed.is_some());
+    let rotation = state.head.rotation.as_ref();
+    let renews = rotation.is_some_and(|rotation| rotation.renewed.is_some());
     let may_lack_quorum =
         state.masters().filter(|slot| is_lost(slot)).count() > 1 || state.is_permanent(lost);
-    let is_locked_out = state.head.causes.contains_key(Code::CaUnknown.part());
+    // The health may not have the finding yet.
+    let is_locked_out = state.head.causes.contains_key(Code::CaUnknown.part())
+        || rotation.is_some_and(|rotation| rotation.awaits_user);
+    // Unlike the lock-out, this lasts through the whole first phase.
+    let readmits_members = !lost.is_master() && rotation.is_some_and(|rotation| !rotation.masters_have_key);
     let remedy = if is_locked_out && lost.is_master() && !renews {
         "restore a later backup of the members or, if there is none, restore a snapshot"
     } else if renews && may_lack_quorum {
         "replace that node first or, if the API is down, restore a snapshot"
-    } else if (renews || is_locked_out) && !is_between_phases(state) {
+    } else if (renews || readmits_members) && !is_between_phases(state) {
         return Ok(());
     } else {
         "replace that node first"
