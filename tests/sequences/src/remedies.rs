@@ -53,13 +53,17 @@ fn asks_for_upgrade(refusal: &str) -> bool {
         .any(|words| refusal.contains(words))
 }
 
+fn asks_for_replacement(reason: &str) -> bool {
+    ["replace that node", "replace those nodes"].iter().any(|words| reason.contains(words))
+}
+
 /// Prefers the node that has stopped the last operation. Each refusal moves on to another unhealthy one.
 fn node_to_replace<'a>(health: &'a str, reason: &'a str, refusal: &str, refusals: usize) -> Option<&'a str> {
     let obstacle = reason.split_once(": node ").and_then(|(_, rest)| named_node(rest, 0));
     let obstacle = obstacle.filter(|node| health.contains(node) && refusal.is_empty());
     obstacle
         .or_else(|| named_node(health, refusals))
-        .or_else(|| named_node(reason, 0).filter(|_| reason.contains("replace that node")))
+        .or_else(|| named_node(reason, 0).filter(|_| asks_for_replacement(reason)))
 }
 
 impl Run {
@@ -107,7 +111,7 @@ impl Run {
             let response = self.send(action, &request).await?;
             self.site.lock().log(format_args!("{} {}: {response}", request.0, request.1));
             if response.ends_with(Declined::ResourceUnexplained.word()) {
-                self.site.lock().restore_names();
+                self.site.lock().explain_resources(&response);
             }
             tried.push(format!("{action:?} {response:.90}"));
             (refusal, refusals) =
@@ -233,7 +237,9 @@ impl Run {
             _ if !api_works && reason.contains("restore a snapshot") => Action::RestoreSnapshot,
             _ if !api_works || self.has_finding(Code::BalancerBroken) => return Ok(None),
             _ if (says("rotate the CA again") || reason.contains("rotate the CA again"))
-                && !reason.contains("replace that node first")
+                && !["replace that node first", "replace those nodes first"]
+                    .iter()
+                    .any(|words| reason.contains(words))
                 && !self.has_finding(Code::PortDeleted) =>
             {
                 Action::RotateCa

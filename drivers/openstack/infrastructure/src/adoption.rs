@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
+    client::MARK_KEY,
     ledger::{Entry, Ledger, State},
     observation::{Health, Observation, Presence, Resource},
     report::Addresses,
@@ -24,6 +25,8 @@ pub(crate) struct Stray {
 #[derive(Clone, Debug, Default)]
 pub struct Strays {
     pub(crate) found: Vec<Stray>,
+    /// The IDs of the further servers at the cluster's ports. Each is a user's, or has lost its mark.
+    pub(crate) unmarked_servers: Vec<String>,
     /// The failure of Cinder or Octavia, which may have further ones.
     pub unsearched: Option<openstack_client::Error>,
 }
@@ -201,6 +204,18 @@ impl Survey {
         }
     }
 
+    /// Otherwise such a server's port would count as unused, and be deleted from a running node.
+    fn require_marked_servers(&self, ledger: &Ledger, now_ms: u64) -> Result<(), String> {
+        let Some(id) = self.strays.unmarked_servers.first() else { return Ok(()) };
+        // Only the serial and the time are part of a mark.
+        let role = Role::Server(NodeId { group: NO_NODE.to_owned(), index: 0 });
+        let mark = Entry::new(ledger.next_serial(), role, State::Ready, now_ms).mark(&self.cluster);
+        Err(format!(
+            "the server {id} uses a port of the cluster, but lacks its mark; if it is a node, run `openstack \
+             server set --property '{MARK_KEY}={mark}' {id}`, and otherwise detach that port"
+        ))
+    }
+
     /// Returns a ledger with all resources. `has_joined` tells whether Kubernetes knows the server with this
     /// ID.
     ///
@@ -212,6 +227,7 @@ impl Survey {
         has_joined: impl Fn(&str) -> bool,
         now_ms: u64,
     ) -> Result<Adoption, String> {
+        self.require_marked_servers(ledger, now_ms)?;
         let items = self.items(ledger, now_ms)?;
         let chosen = choose(&items, ledger, has_joined);
         let mut servers = BTreeMap::new();

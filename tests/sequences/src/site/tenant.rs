@@ -401,8 +401,20 @@ impl Site {
     }
 
     /// Follows the remedy of a resync that cannot tell a resource's node.
-    pub(crate) fn restore_names(&mut self) {
+    pub(crate) fn explain_resources(&mut self, refusal: &str) {
         self.undo(|edit| edit.field == Some("/name"));
+        self.set_named_property(refusal);
+    }
+
+    /// Runs the command `openstack server set --property 'KEY=VALUE' SERVER` of a message.
+    fn set_named_property(&mut self, message: &str) -> Option<()> {
+        // The error's title comes first, and has only the start of the command.
+        let (_, arguments) = message.rsplit_once("server set --property '")?;
+        let (property, rest) = arguments.split_once("' ")?;
+        let (key, value) = property.split_once('=')?;
+        let (server, _) = rest.split_once('`')?;
+        self.cloud.resources.find_mut("servers", server)?["metadata"][key] = value.into();
+        Some(())
     }
 
     fn undo(&mut self, is_named: impl Fn(&Edit) -> bool) -> bool {

@@ -20,7 +20,7 @@ use crate::role::Kind;
 const CLUSTER_KEY: &str = "jeroboam.cluster";
 /// The key of the mark in the metadata of servers and volumes. Server groups have it as their name, and all
 /// others as their description.
-const MARK_KEY: &str = "jeroboam.mark";
+pub(crate) const MARK_KEY: &str = "jeroboam.mark";
 
 /// The most requests that one cluster has in flight for one purpose, so that a large cluster does not fill
 /// the member's queues.

@@ -39,6 +39,11 @@ impl Sieve {
         let serial = serial.parse().ok()?;
         (serial >= self.first_serial).then_some(Stray { kind, serial, resource })
     }
+
+    fn lacks_mark(&self, server: &wire::Resource) -> bool {
+        let resource = parse::resource(Kind::Server, server, "");
+        !server.is_deleted() && resource.is_some_and(|resource| !resource.mark.starts_with(&self.prefix))
+    }
 }
 
 impl Client<'_> {
@@ -119,8 +124,11 @@ impl Client<'_> {
             !sieve.known.contains(id) && strays.found.iter().all(|stray| stray.resource.id != *id)
         });
         for id in servers {
-            let server = self.show(Kind::Server, &id).await?;
-            strays.found.extend(server.and_then(|server| sieve.stray(Kind::Server, &server)));
+            let Some(server) = self.show(Kind::Server, &id).await? else { continue };
+            strays.found.extend(sieve.stray(Kind::Server, &server));
+            if sieve.lacks_mark(&server) {
+                strays.unmarked_servers.push(id);
+            }
         }
         // Extra ports may be on any network, even on one that only a lost change has named.
         if strays.found.iter().any(|stray| matches!(stray.kind, Kind::Port | Kind::Server)) {
