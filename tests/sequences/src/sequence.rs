@@ -139,7 +139,8 @@ pub(crate) enum Action {
     Webhook,
     /// The images of servers that start meanwhile give nodes that become ready, but run no pod.
     Podless,
-    /// The first, the last, or two of the masters that restore a snapshot together die before they start etcd or, from the choice 6 on, before their report.
+    /// Of the masters that restore a snapshot together, the first, the last, or two die. They do so before
+    /// they start etcd or, from the choice 6 on, before their report.
     FoundersDie,
     /// The cloud refuses to delete ports, volumes, or floating IPs.
     RefuseDeletions,

@@ -204,7 +204,8 @@ fn is_due(state: &State, slot: &Slot) -> bool {
         return false;
     }
     if !slot.is_master() {
-        // It must not join the state that a restore is discarding.
+        // It must not join the state that a restore is discarding. A wake-up that admits workers early has
+        // no old server that could respond.
         return state.restoring().is_none() || state.admits_workers_early();
     }
     if !Phase::of(state, slot).admits_script() || state.awaits_founders() {

@@ -90,17 +90,17 @@ pub(crate) async fn start(owned: &mut OwnedCluster<'_>, snapshot: Option<&Snapsh
         return Err(Error::Refused(reason.to_owned()));
     };
     let is_first_attempt = owned.state.restoring().is_none();
-    let admits_workers = can_admit_workers(owned).await?;
     restore::begin(owned, RestoreTarget { snapshot, zone: None }).await?;
     // A single master needs no other to succeed, so it goes first wherever a failure is likely.
     let starts_together =
         is_first_attempt && owned.state.masters().count() > 1 && owned.state.masters().all(is_unchanged);
+    let admits_workers = starts_together && can_admit_workers(owned).await?;
     // All workers and pods are new anyway.
     if let Some(restore) = &mut owned.state.head.restore {
         restore.has_stale_workers = false;
         restore.is_unfinished = false;
         restore.founding = starts_together.then_some(Founding::Awaited { since_ms: None });
-        restore.admits_workers = starts_together && admits_workers;
+        restore.admits_workers = admits_workers;
     }
     Ok(())
 }
@@ -121,8 +121,7 @@ async fn can_admit_workers(owned: &OwnedCluster<'_>) -> Result<bool, Error> {
         return Ok(false);
     }
     // The former workers' Nodes still hold their parts of that range, and each master needs a new one.
-    let nodes = desired.groups.iter().map(groups::size).fold(0, usize::saturating_add);
-    let needed = u32::try_from(nodes.saturating_mul(2)).unwrap_or(u32::MAX);
+    let needed = u32::try_from(groups::total_size(desired).saturating_mul(2)).unwrap_or(u32::MAX);
     let ranges = kubeadm::ranges(&desired.spec.labels, desired.template.network_driver.as_deref());
     Ok(ranges.is_ok_and(|ranges| ranges.check_capacity(needed).is_ok()))
 }

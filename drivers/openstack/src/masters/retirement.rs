@@ -46,19 +46,8 @@ pub(super) async fn review(
     for (id, successor) in successors {
         let slot = require(state.slots.get(id))?;
         // One without a claim would not follow that rotation.
-        if state.is_permanent(slot) && slot.claim.is_some() && owned.has_unknown_keys(slot).await {
-            return Err(Error::Refused(format!(
-                "cannot delete the server of {}: it has newer keys than the records, and its successor might not read the \
-                 Secrets; rotate the CA again first",
-                slot.name()
-            )));
-        }
-        if successor.is_some() && slot.claim.is_some() && others_have_unknown_keys(owned, slot).await {
-            return Err(Error::Refused(format!(
-                "cannot delete the server of {}: the masters have newer keys than the records, and would reject its \
-                 successor; rotate the CA again first or, if a master is lost, restore a snapshot",
-                slot.name()
-            )));
+        if slot.claim.is_some() {
+            require_known_keys(owned, slot, successor.is_some()).await?;
         }
         // Otherwise etcd has no members, or the successor of a single master takes over its member.
         if !state.lacks_etcd() && !state.is_permanent(slot) {
@@ -72,18 +61,37 @@ pub(super) async fn review(
     ask(owned, successors, membership, &steps).await
 }
 
-/// Whether the other masters have keys of a rotation that the members' backup lacked.
-async fn others_have_unknown_keys(owned: &OwnedCluster<'_>, leaving: &Slot) -> bool {
-    // Only such a rotation lets the members reach those masters again, so other replacements need not ask.
-    if owned.state.head.rotation.as_ref().is_none_or(|rotation| rotation.masters_have_key) {
-        return false;
+/// Fails if a master has keys of a rotation that the members' backup lacked, and that the successor of
+/// `leaving` would need.
+async fn require_known_keys(
+    owned: &OwnedCluster<'_>,
+    leaving: &Slot,
+    has_successor: bool,
+) -> Result<(), Error> {
+    let state = &owned.state;
+    // Only such a rotation lets the members reach several masters again, so other replacements need not ask.
+    let is_readmitted = state.head.rotation.as_ref().is_some_and(|rotation| !rotation.masters_have_key);
+    let mut witnesses = Vec::new();
+    if state.is_permanent(leaving) {
+        witnesses.push(leaving);
     }
-    for other in Vec::from_iter(owned.state.booted_masters().filter(|other| other.id != leaving.id)) {
-        if owned.has_unknown_keys(other).await {
-            return true;
+    if has_successor && is_readmitted {
+        witnesses.extend(state.booted_masters().filter(|other| other.id != leaving.id));
+    }
+    for witness in witnesses {
+        if !owned.has_unknown_keys(witness).await {
+            continue;
         }
+        let explanation = if witness.id == leaving.id {
+            "it has newer keys than the records, and its successor might not read the Secrets; rotate the CA \
+             again first"
+        } else {
+            "the masters have newer keys than the records, and would reject its successor; rotate the CA \
+             again first or, if a master is lost, restore a snapshot"
+        };
+        return Err(Error::Refused(format!("cannot delete the server of {}: {explanation}", leaving.name())));
     }
-    false
+    Ok(())
 }
 
 /// Asks whether all masters may go together, with etcd's data.

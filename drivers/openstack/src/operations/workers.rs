@@ -119,7 +119,7 @@ async fn fill(
     if missing == 0 {
         return Ok(());
     }
-    let total = desired.groups.iter().map(groups::size).fold(0, usize::saturating_add);
+    let total = groups::total_size(desired);
     if total.saturating_add(queued.map_or(0, |(_, count)| count)) > MAX_NODES as usize {
         return Err(Error::Refused(format!(
             "a cluster of the driver openstack can have at most {MAX_NODES} nodes"

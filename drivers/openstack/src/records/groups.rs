@@ -31,6 +31,11 @@ pub(crate) fn size(group: &NodeGroup) -> usize {
     if group.leaves() { 0 } else { usize::try_from(group.node_count).unwrap_or(usize::MAX) }
 }
 
+/// Returns the number of nodes that the cluster should have, masters included.
+pub(crate) fn total_size(desired: &DesiredCluster) -> usize {
+    desired.groups.iter().map(size).fold(0, usize::saturating_add)
+}
+
 pub(crate) fn of_masters(desired: &DesiredCluster) -> Result<&NodeGroup, Error> {
     require(desired.groups.iter().find(|group| group.name == DEFAULT_MASTER))
 }

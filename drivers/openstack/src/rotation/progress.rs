@@ -78,26 +78,52 @@ pub(super) fn open_tokens(state: &mut State) -> Result<(), Error> {
             state.followers.entry(claim.clone()).or_insert(new).is_only_for_errand = false;
         }
     }
-    let Some(lost) = state.slots.values().find(|slot| is_lost(slot)) else { return Ok(()) };
-    let rotation = state.head.rotation.as_ref();
-    let renews = rotation.is_some_and(|rotation| rotation.renewed.is_some());
-    let may_lack_quorum =
-        state.masters().filter(|slot| is_lost(slot)).count() > 1 || state.is_permanent(lost);
-    // The health may not have the finding yet.
-    let is_locked_out = state.head.causes.contains_key(Code::CaUnknown.part())
-        || rotation.is_some_and(|rotation| rotation.awaits_user);
-    // Unlike the lock-out, this lasts through the whole first phase.
-    let readmits_members = !lost.is_master() && rotation.is_some_and(|rotation| !rotation.masters_have_key);
-    let remedy = if is_locked_out && lost.is_master() && !renews {
-        "restore a later backup of the members or, if there is none, restore a snapshot"
-    } else if renews && may_lack_quorum {
-        "replace that node first or, if the API is down, restore a snapshot"
-    } else if (renews || readmits_members) && !is_between_phases(state) {
-        return Ok(());
-    } else {
-        "replace that node first"
+    let lost = Vec::from_iter(state.slots.values().filter(|slot| is_lost(slot)));
+    let Some(first) = lost.first() else { return Ok(()) };
+    let nodes = if lost.len() == 1 { "that node" } else { "those nodes" };
+    let remedy = match Obstacle::of(state, first) {
+        Obstacle::NeedsFirstPhase if !is_between_phases(state) => return Ok(()),
+        Obstacle::NeedsFirstPhase | Obstacle::Replaceable => format!("replace {nodes} first"),
+        Obstacle::MayLackQuorum => {
+            format!("replace {nodes} first or, if the API is down, restore a snapshot")
+        }
+        Obstacle::LocksOut => {
+            "restore a later backup of the members or, if there is none, restore a snapshot".to_owned()
+        }
     };
-    Err(Error::Refused(format!("cannot rotate the CA: {} would not follow; {remedy}", lost.name())))
+    let names = summary(lost.iter().map(|slot| slot.name()), ", ");
+    Err(Error::Refused(format!("cannot rotate the CA: {names} would not follow; {remedy}")))
+}
+
+/// What it takes to replace a node that would not follow.
+enum Obstacle {
+    Replaceable,
+    /// The members reach the API only once the other nodes have completed the first phase.
+    NeedsFirstPhase,
+    /// The CA has expired, and the masters that get new certificates may be too few for etcd.
+    MayLackQuorum,
+    /// It is a master that trusts no CA of the members.
+    LocksOut,
+}
+
+impl Obstacle {
+    fn of(state: &State, lost: &Slot) -> Self {
+        let rotation = state.head.rotation.as_ref();
+        if rotation.is_some_and(|rotation| rotation.renewed.is_some()) {
+            let lost_masters = state.masters().filter(|slot| is_lost(slot)).count();
+            let may_lack_quorum = lost_masters > 1 || state.is_permanent(lost);
+            return if may_lack_quorum { Self::MayLackQuorum } else { Self::NeedsFirstPhase };
+        }
+        if lost.is_master() {
+            // The health may not have the finding yet.
+            let is_locked_out = state.head.causes.contains_key(Code::CaUnknown.part())
+                || rotation.is_some_and(|rotation| rotation.awaits_user);
+            return if is_locked_out { Self::LocksOut } else { Self::Replaceable };
+        }
+        // Unlike the lock-out, this lasts through the whole first phase.
+        let readmits_members = rotation.is_some_and(|rotation| !rotation.masters_have_key);
+        if readmits_members { Self::NeedsFirstPhase } else { Self::Replaceable }
+    }
 }
 
 /// Whether all nodes have completed the first phase, and the second has not begun.
