@@ -47,8 +47,11 @@ fetch() {
     enable_resumption
     [ ! -e "$folder/booted" ] || { finish SUCCESS "it is up" && return; }
     [ ! -s "$folder/setup" ] || exec bash "$folder/setup"
+    # The boot script reads this dump too.
+    containerd config dump >"$folder/containerd.dump" &
     version=$(kubeadm version -o short | tr -cd '[:alnum:].+-')
-    [[ $(containerd config dump) != *"SystemdCgroup = true"* ]] || systemd=true
+    wait $! || : >"$folder/containerd.dump"
+    [[ $(<"$folder/containerd.dump") != *"SystemdCgroup = true"* ]] || systemd=true
     # Reading the system's CAs takes most of a poll's processor time, so they are added only after a failure.
     [ ! -s "$folder/cloud.crt" ] || trusted=cloud.crt
     while [ "$SECONDS" -lt "$patience" ]; do

@@ -18,8 +18,11 @@ write_roles() (
     kube --server "https://127.0.0.1:$port" patch service kubernetes -p "{\"spec\": {\"ports\": [{\"port\": 443, \"targetPort\": $API_PORT}]}}"
 )
 
-# The kubelet numbers a container's logs by its restarts.
-api_has_exited() { compgen -G '/var/log/pods/kube-system_kube-apiserver-*/kube-apiserver/[1-9]*.log' >/dev/null; }
+# A webhook with a long timeout makes the API server exit before it has logged the cause. The kubelet numbers the logs by the restarts.
+roles_are_refused() {
+    local logs=/var/log/pods/kube-system_kube-apiserver-
+    grep -qs 'unable to reconcile .*webhook' "$logs"*/kube-apiserver/*.log || compgen -G "$logs*/kube-apiserver/[1-9]*.log" >/dev/null
+}
 
 # Runs beside kubeadm, until the API server is ready. The roles normally take a few seconds, and the API server gives up after 30.
 watch_roles() {
@@ -28,9 +31,11 @@ watch_roles() {
         readiness=$(ask_api /readyz 2>/dev/null) || continue
         [ "$readiness" != ok ] || return 0
         [[ $readiness == *"[-]poststarthook/rbac/bootstrap-roles"* ]] || continue
-        # Founders run the version that has written the roles. If they are only slow, further API servers would slow them more.
-        [ -z "$FOUNDERS" ] || api_has_exited || continue
-        [ $((++failures % 5)) != 0 ] || write_roles
+        [ $((++failures)) -ge 5 ] || continue
+        # If this API server is only slow, a second one would slow it more.
+        roles_are_refused || continue
+        failures=0
+        write_roles
     done
 }
 

@@ -7,6 +7,9 @@ signal() { if [ "$1" = FAILURE ]; then report_failure "$2"; else bash "$folder/j
 
 server_metadata() { :; }
 
+# The owner has checked kubeadm's version before it sent this script.
+check_image() { need kubeadm kubelet kubectl containerd ctr ip bridge; }
+
 # The successor of an adopted master keeps its name.
 name() { if [ -n "${NODE_NAME:-}" ]; then printf %s "$NODE_NAME"; else printf '%s-%06d' "$PREFIX" "$NUMBER"; fi; }
 
@@ -61,6 +64,8 @@ was_rebooted() { [ -n "$previous_boot" ] && [ "$previous_boot" != "$(</proc/sys/
 begin_boot() {
     previous_boot=$(cat "$folder/boot-id" 2>/dev/null || true)
     cat /proc/sys/kernel/random/boot_id >"$folder/boot-id"
+    # Someone may have repaired the node since the last attempt.
+    [ -z "$previous_boot" ] || rm -f "$folder/containerd.dump"
     # The next attempt would keep files that a power cut has truncated.
     sync "$folder" "$folder"/*
     start_heartbeat

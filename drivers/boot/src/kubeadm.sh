@@ -55,7 +55,17 @@ prepare_host() {
     write_kubelet_patch
 }
 
-cgroup_driver() { if [[ $(containerd config dump) == *"SystemdCgroup = true"* ]]; then echo systemd; else echo cgroupfs; fi; }
+# Prints containerd's effective configuration. Each start of the program delays the boot, so the dump is kept until the file changes.
+containerd_settings() {
+    local dump=$folder/containerd.dump
+    if [ ! -s "$dump" ] || [ ! "$dump" -nt /etc/containerd/config.toml ]; then
+        containerd config dump >"$dump.new" || return
+        mv "$dump.new" "$dump"
+    fi
+    cat "$dump"
+}
+
+cgroup_driver() { if [[ $(containerd_settings) == *"SystemdCgroup = true"* ]]; then echo systemd; else echo cgroupfs; fi; }
 
 # kubeadm gives all kubelets the settings of the first master's image. With a resolvConf that does not exist, a kubelet starts no pod.
 write_kubelet_patch() {
@@ -105,7 +115,7 @@ set_containerd_registries() {
 # containerd 2 reads that directory unless it has other settings for registries, although its dump does not always show it.
 reads_registry_hosts() {
     local dump
-    dump=$(containerd config dump)
+    dump=$(containerd_settings)
     [[ $dump == */etc/containerd/certs.d* ]] ||
         [[ $dump == *"images'.registry]"$'\n'"      config_path = ''"* && $dump != *.registry.mirrors.* ]]
 }
@@ -231,6 +241,7 @@ renew_kubelet_certificate() {
 
 # The first steps of every node's boot. Sets the caller's $metadata.
 begin_boot() {
+    rm -f "$folder/containerd.dump"
     check_image
     metadata=$(server_metadata) || fail "cannot read the server's metadata"
     adopt "$metadata"

@@ -18,7 +18,7 @@ is_running() {
 # start_check_pod NAME HOST-NETWORK
 start_check_pod() {
     local image
-    image=$(containerd config dump | sed -nE "s/^ *sandbox(_image)? *= *['\"](.+)['\"].*/\2/p")
+    image=$(containerd_settings | sed -nE "s/^ *sandbox(_image)? *= *['\"](.+)['\"].*/\2/p")
     [ -n "$image" ] || fail "containerd's configuration names no sandbox image"
     cat >"$folder/check.json" <<CONFIG
 {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "$1", "namespace": "kube-system"},

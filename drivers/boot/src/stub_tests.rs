@@ -1,7 +1,7 @@
 //! Runs the boot scripts of Mesos and of a single Docker Engine, and single functions of a kubeadm node's.
 //! systemd and the image's programs are stubs; OpenSSL is real.
 
-use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, process::Command};
+use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, process::Command, time::SystemTime};
 
 use certificates::CertificateAuthority;
 use tempfile::TempDir;
@@ -410,6 +410,25 @@ fn each_kubelet_gets_the_resolver_and_the_cgroup_driver_of_its_own_image() {
 }
 
 #[test]
+fn containerd_is_asked_for_its_settings_again_only_after_a_change_or_a_failure() {
+    let node = Node::with(&[]);
+    node.write("etc/containerd/config.toml", "");
+    let path = node.root.path().join("etc/containerd/config.toml");
+    let configuration = fs::File::options().write(true).open(path).unwrap();
+    let read = || node.call(&[COMMON, KUBEADM], "[ \"$(containerd_settings)\" = settings ]");
+    let dumps = || node.read("calls").lines().count();
+    configuration.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    node.stub("containerd", "echo part; exit 1");
+    assert!(!read());
+    node.stub("containerd", "echo settings");
+    assert!(read() && read());
+    assert_eq!(dumps(), 2);
+    configuration.set_modified(SystemTime::now()).unwrap();
+    assert!(read());
+    assert_eq!(dumps(), 3);
+}
+
+#[test]
 fn mirrors_are_written_only_where_containerd_reads_them() {
     let registry = "[plugins.'io.containerd.cri.v1.images'.registry]\n      config_path = ''";
     let with_mirrors = format!("{registry}\n[plugins.'io.containerd.cri.v1.images'.registry.mirrors.'a']");
@@ -592,22 +611,23 @@ fn an_api_server_that_is_not_live_is_reported_with_its_failing_checks() {
 }
 
 #[test]
-fn roles_are_written_after_five_polls_that_miss_them_and_by_a_founder_only_after_an_exit() {
+fn roles_are_written_after_five_polls_that_miss_them_and_only_after_a_refusal_or_an_exit() {
     let roles = include_str!("joined-roles.sh").replace("/var/log/", "/etc/");
     let lacking = "[-]poststarthook/rbac/bootstrap-roles";
+    let refusal = "unable to reconcile clusterrole.rbac.authorization.k8s.io/view: failed calling webhook";
     let cases = [
-        ("", 0, lacking, 4, 0),
-        ("", 0, lacking, 5, 1),
-        ("", 0, "[-]etcd", 5, 0),
-        ("a=b", 0, lacking, 5, 0),
-        ("a=b", 1, lacking, 5, 1),
+        (refusal, 0, lacking, 4, 0),
+        (refusal, 0, lacking, 9, 1),
+        (refusal, 0, "[-]etcd", 5, 0),
+        ("", 0, lacking, 5, 0),
+        ("", 1, lacking, 5, 1),
     ];
-    for case @ (founders, restarts, checks, polls, writes) in cases {
+    for case @ (log, restarts, checks, polls, writes) in cases {
         let node = Node::with(&["sleep", "write"]);
-        node.write(&format!("etc/pods/kube-system_kube-apiserver-m_1/kube-apiserver/{restarts}.log"), "");
+        node.write(&format!("etc/pods/kube-system_kube-apiserver-m_1/kube-apiserver/{restarts}.log"), log);
         let stubs = format!(
             "ask_api() {{ if [ $(grep -c sleep $folder/../../calls) -le {polls} ]; then echo '{checks}'; else echo ok; fi; }}
-            write_roles() {{ write; }}; FOUNDERS={founders} watch_roles"
+            write_roles() {{ write; }}; watch_roles"
         );
         assert!(node.call(&[COMMON, &roles], &stubs));
         assert_eq!(node.read("calls").matches("write").count(), writes, "{case:?}");
