@@ -1,7 +1,13 @@
 //! Runs the boot scripts of Mesos and of a single Docker Engine, and single functions of a kubeadm node's.
 //! systemd and the image's programs are stubs; OpenSSL is real.
 
-use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, process::Command, time::SystemTime};
+use std::{
+    fs,
+    net::TcpListener,
+    os::unix::fs::PermissionsExt as _,
+    process::Command,
+    time::{Duration, SystemTime},
+};
 
 use certificates::CertificateAuthority;
 use tempfile::TempDir;
@@ -423,7 +429,7 @@ fn containerd_is_asked_for_its_settings_again_only_after_a_change_or_a_failure()
     node.stub("containerd", "echo settings");
     assert!(read() && read());
     assert_eq!(dumps(), 2);
-    configuration.set_modified(SystemTime::now()).unwrap();
+    configuration.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(1 << 33)).unwrap();
     assert!(read());
     assert_eq!(dumps(), 3);
 }

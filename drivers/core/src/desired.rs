@@ -1,6 +1,6 @@
 //! Desired state: the parts of the model's records that a driver may see.
 
-use std::net::IpAddr;
+use std::{collections::BTreeMap, net::IpAddr};
 
 use labels::Labels;
 use model::{
@@ -45,6 +45,8 @@ pub struct DesiredCluster {
     pub access: Option<Access>,
     /// The way to the endpoint, if members have no route to it. Set only for connecting.
     pub tunnel: Option<Tunnel>,
+    /// The recorded addresses of a swarm's nodes by their names. They are floating IPs if the nodes have any.
+    pub swarm_addresses: BTreeMap<String, String>,
     /// The cluster's CAs, if its provisioner uses them.
     pub authorities: CertificateAuthorities,
     /// Whether the records say that it is not [awake](model::cluster::hibernation).
@@ -111,6 +113,7 @@ impl DesiredCluster {
             engine_id: engine_id.map(str::to_owned),
             access: None,
             tunnel: None,
+            swarm_addresses: BTreeMap::new(),
             authorities: CertificateAuthorities::default(),
             is_hibernated: cluster.hibernation.is_some(),
             trust: None,

@@ -1,14 +1,45 @@
 //! Addresses of the engines on a swarm's other nodes.
 
-use std::net::{IpAddr, SocketAddr};
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+};
 
+use bollard::models::Node;
+use drivers_core::Error;
 use http::uri::Authority;
 use manifest::AddressPolicy;
+
+use crate::docker::{Client, DockerConnector};
+
+/// Gives the clients for the engines on one swarm's nodes.
+#[derive(Clone, Debug)]
+pub(super) struct NodeClients {
+    pub(super) connector: Arc<DockerConnector>,
+    /// The nodes' addresses in the cluster's records, by their names.
+    pub(super) recorded: BTreeMap<String, String>,
+}
+
+impl NodeClients {
+    /// Returns `None` if the node has no usable address.
+    pub(super) fn of(&self, manager: &Client, node: &Node) -> Result<Option<Arc<Client>>, Error> {
+        let address = host_of(node, &self.recorded).and_then(|host| node_endpoint(manager.address(), host));
+        address.map(|address| self.connector.client(&address, manager.access())).transpose()
+    }
+}
+
+/// Prefers the recorded address, because a swarm in a cloud knows only those of its private network.
+fn host_of<'a>(node: &'a Node, recorded: &'a BTreeMap<String, String>) -> Option<&'a str> {
+    let name = node.description.as_ref().and_then(|description| description.hostname.as_ref());
+    let reported = node.status.as_ref().and_then(|status| status.addr.as_ref());
+    name.and_then(|name| recorded.get(name)).or(reported).map(String::as_str)
+}
 
 /// Returns the Docker address of another node, with the manager's scheme and port. The tenant controls the
 /// manager that reports `host`, so it must be an IP address, and may be a loopback address only if the
 /// manager's is.
-pub(super) fn node_endpoint(manager: &str, host: &str) -> Option<String> {
+fn node_endpoint(manager: &str, host: &str) -> Option<String> {
     let (scheme, authority) =
         manager.split_once("://").filter(|(scheme, _)| matches!(*scheme, "tcp" | "http" | "https"))?;
     let port = authority.parse::<Authority>().ok()?.port_u16()?;
@@ -33,6 +64,15 @@ mod tests {
         );
         for (manager, host) in [("unix:///run/docker.sock", "10.0.0.2"), ("tcp://10.0.0.1:2375", "")] {
             assert_eq!(node_endpoint(manager, host), None);
+        }
+    }
+
+    #[test]
+    fn a_node_is_reached_at_its_recorded_address_or_else_at_the_reported_one() {
+        let recorded = BTreeMap::from([("minion-000000".to_owned(), "203.0.113.7".to_owned())]);
+        for (name, expected) in [("minion-000000", "203.0.113.7"), ("minion-000001", "10.0.0.5")] {
+            let node = serde_json::json!({"Description": {"Hostname": name}, "Status": {"Addr": "10.0.0.5"}});
+            assert_eq!(host_of(&serde_json::from_value(node).unwrap(), &recorded), Some(expected));
         }
     }
 

@@ -20,6 +20,7 @@ use model::{
 use tokio::time::Instant;
 
 use super::{
+    address::NodeClients,
     exits, network, nodes,
     observe::{self, ObservedService},
     rollout,
@@ -34,7 +35,7 @@ use crate::docker::{
 #[derive(Clone, Debug)]
 pub struct SwarmEngine {
     manager: Arc<Client>,
-    clients: Arc<DockerConnector>,
+    clients: NodeClients,
     /// The range of the containers' network, if they have one.
     range: Option<Cidr>,
 }
@@ -268,7 +269,10 @@ impl Connector for SwarmConnector {
         let manager = self.clients.client(address, cluster.access.as_ref())?;
         Ok(Arc::new(SwarmEngine {
             manager,
-            clients: Arc::clone(&self.clients),
+            clients: NodeClients {
+                connector: Arc::clone(&self.clients),
+                recorded: cluster.swarm_addresses.clone(),
+            },
             range: cluster.container_network(),
         }))
     }

@@ -11,11 +11,12 @@ use jiff::Timestamp;
 use model::container::{ContainerStatus, serving::ContainerHealth};
 
 use super::{
+    address::NodeClients,
     nodes,
     observe::{ObservedService, state},
     spec,
 };
-use crate::docker::{CallError, Client, DockerConnector, observe, replicas};
+use crate::docker::{CallError, Client, observe, replicas};
 
 /// By default, a swarm remembers five tasks of a replica.
 const REMEMBERED_RESTARTS: i64 = 4;
@@ -118,11 +119,7 @@ fn count_restarts<'a>(
 }
 
 /// Asks the task's node why it was killed. `None` if it was not, or if the node cannot tell.
-pub(super) async fn kill_reason(
-    manager: &Arc<Client>,
-    clients: &DockerConnector,
-    task: &Task,
-) -> Option<String> {
+pub(super) async fn kill_reason(manager: &Arc<Client>, clients: &NodeClients, task: &Task) -> Option<String> {
     let inspect = async {
         let (client, id) = nodes::container_of(manager, clients, task).await?;
         let reported = client.docker()?.inspect_container(&id, None).await.map_err(CallError::from)?;
@@ -134,7 +131,7 @@ pub(super) async fn kill_reason(
 /// Returns the containers, with their restarts and the causes of their exits.
 pub(super) async fn explain(
     manager: &Arc<Client>,
-    clients: &DockerConnector,
+    clients: &NodeClients,
     mut all: Vec<(ObservedService, ObservedContainer)>,
 ) -> Result<Vec<ObservedContainer>, Error> {
     let has_restarts = all.iter().any(|(service, _)| restarted(service).next().is_some());

@@ -20,8 +20,8 @@ use drivers_core::{
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{address::node_endpoint, services::manager_error};
-use crate::docker::{CallError, Client, DockerConnector};
+use super::{address::NodeClients, services::manager_error};
+use crate::docker::{CallError, Client};
 
 /// The label of a node that we have drained.
 const LABEL: &str = "jeroboam.drain";
@@ -76,7 +76,7 @@ pub(super) async fn own_id(manager: &Client) -> Result<Option<String>, Error> {
 /// Returns the client for a task's node, and the ID of its container there.
 pub(super) async fn container_of(
     manager: &Arc<Client>,
-    clients: &DockerConnector,
+    clients: &NodeClients,
     task: &Task,
 ) -> Result<(Arc<Client>, String), Error> {
     let id = task.status.as_ref().and_then(|status| status.container_status.as_ref()?.container_id.clone());
@@ -87,13 +87,13 @@ pub(super) async fn container_of(
     if own.as_deref() == Some(node) {
         return Ok((Arc::clone(manager), id));
     }
-    let host = inspect(manager, node).await?.and_then(|node| node.status?.addr).unwrap_or_default();
-    let address = node_endpoint(manager.address(), &host).ok_or_else(|| {
+    let node = inspect(manager, node).await?.unwrap_or_default();
+    let client = clients.of(manager, &node)?.ok_or_else(|| {
         Error::Refused(
             "the container runs on a node for which the swarm reports no usable IP address".to_owned(),
         )
     })?;
-    Ok((clients.client(&address, manager.access())?, id))
+    Ok((client, id))
 }
 
 /// Lists the nodes. A manager without a quorum returns an error instead.

@@ -13,13 +13,14 @@ use drivers_core::{
 };
 
 use super::{
+    address::NodeClients,
     exits, network,
     observe::{ObservedService, has_ended, state, version},
     ports,
     services::{self, Change},
     spec,
 };
-use crate::docker::{self, Client, DockerConnector, images};
+use crate::docker::{self, Client, images};
 
 fn template(observed: &ObservedService) -> Option<&TaskSpec> {
     observed.service.spec.as_ref()?.task_template.as_ref()
@@ -27,7 +28,7 @@ fn template(observed: &ObservedService) -> Option<&TaskSpec> {
 
 pub(super) async fn step(
     client: &Arc<Client>,
-    clients: &DockerConnector,
+    clients: &NodeClients,
     mark: &Mark,
     desired: &DesiredContainer,
     rollout: Rollout,
@@ -152,7 +153,7 @@ fn has_failed(observed: &ObservedService, desired: &DesiredContainer) -> bool {
 /// The swarm's own message names only the task's ID, and it may have restarted the replica since.
 async fn failure(
     client: &Arc<Client>,
-    clients: &DockerConnector,
+    clients: &NodeClients,
     observed: &ObservedService,
     desired: &DesiredContainer,
 ) -> Error {

@@ -14,8 +14,8 @@ use drivers_core::{DesiredContainer, Error, Mark};
 use model::id::ContainerId;
 use tokio::time::Instant;
 
-use super::{address::node_endpoint, nodes::own_id, services::manager_error};
-use crate::docker::{Client, DockerConnector, volumes, with_timeout};
+use super::{address::NodeClients, nodes::own_id, services::manager_error};
+use crate::docker::{Client, volumes, with_timeout};
 
 /// Timeout for a call to one node.
 const NODE_TIMEOUT: Duration = Duration::from_secs(3);
@@ -33,24 +33,21 @@ struct Machine {
 }
 
 /// Lists the ready nodes that have a usable address, ordered by ID.
-async fn machines(manager: &Arc<Client>, clients: &DockerConnector) -> Result<Vec<Machine>, Error> {
+async fn machines(manager: &Arc<Client>, clients: &NodeClients) -> Result<Vec<Machine>, Error> {
     let docker = manager.docker()?;
     let own = own_id(manager).await?;
     let nodes = docker.list_nodes(None).await.map_err(|failure| manager_error(failure.into()))?;
     let mut machines = Vec::with_capacity(nodes.len());
     for node in nodes {
-        let status = node.status.unwrap_or_default();
-        if status.state != Some(NodeState::READY) {
+        if node.status.as_ref().and_then(|status| status.state) != Some(NodeState::READY) {
             continue;
         }
-        let Some(id) = node.id else { continue };
+        let Some(id) = node.id.clone() else { continue };
         let engine = if own.as_ref() == Some(&id) {
             Arc::clone(manager)
         } else {
-            let Some(address) = node_endpoint(manager.address(), &status.addr.unwrap_or_default()) else {
-                continue;
-            };
-            clients.client(&address, manager.access())?
+            let Some(client) = clients.of(manager, &node)? else { continue };
+            client
         };
         let takes_work = node.spec.and_then(|desired| desired.availability) == Some(Availability::ACTIVE);
         let name = node.description.and_then(|description| description.hostname).unwrap_or_default();
@@ -64,7 +61,7 @@ async fn machines(manager: &Arc<Client>, clients: &DockerConnector) -> Result<Ve
 /// if it has no volumes.
 async fn choose_node(
     manager: &Arc<Client>,
-    clients: &DockerConnector,
+    clients: &NodeClients,
     desired: &DesiredContainer,
 ) -> Result<Option<Machine>, Error> {
     if desired.spec.volumes.is_empty() {
@@ -95,7 +92,7 @@ async fn choose_node(
 /// Returns the swarm ID of the chosen node.
 pub(super) async fn place(
     manager: &Arc<Client>,
-    clients: &DockerConnector,
+    clients: &NodeClients,
     desired: &DesiredContainer,
 ) -> Result<Option<String>, Error> {
     Ok(choose_node(manager, clients, desired).await?.map(|machine| machine.id))
@@ -104,7 +101,7 @@ pub(super) async fn place(
 /// Returns the host name of the chosen node.
 pub(super) async fn home(
     manager: &Arc<Client>,
-    clients: &DockerConnector,
+    clients: &NodeClients,
     desired: &DesiredContainer,
 ) -> Result<Option<String>, Error> {
     Ok(choose_node(manager, clients, desired).await?.map(|machine| machine.name))
@@ -113,7 +110,7 @@ pub(super) async fn home(
 /// Removes a removed container's volumes from all reachable nodes, and waits until `end` for volumes in use.
 pub(super) async fn clear(
     manager: &Arc<Client>,
-    clients: &DockerConnector,
+    clients: &NodeClients,
     mark: &Mark,
     id: ContainerId,
     end: Instant,
