@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from pathlib import Path
 
-from cloud import MEMBERS, OPERATION_TIMEOUT_S, ROOT, WORK, Tenant, log
+from cloud import MEMBERS, OPERATION_TIMEOUT_S, ROOT, WORK, Cluster, Tenant, log, machines
 
 GUIDES = ROOT / "docs/guide"
 BLOCK = re.compile(r"^```console\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -23,6 +23,7 @@ PROGRESS = re.compile(r"[\d-]+T[\d:]+Z  |node \S+: \w+$")
 END_OF_LIFE = re.compile(r"(node group \S+: )?Kubernetes \S+ reached its end of life.*?later minor version(; )?")
 EMPTY_WARNING = re.compile(r"jeroboam: warning:( cluster \S+:)?")
 HOME = WORK / "manual"
+CONTAINERS = GUIDES / "containers.md"
 demo, admin = Tenant("demo"), Tenant("admin")
 
 
@@ -112,13 +113,13 @@ def follow(page: Path) -> None:
 def pages() -> list[Path]:
     """One page creates the cluster, and one deletes it. The quickstart needs Docker, and has a test of its own."""
     first, last = GUIDES / "kubernetes.md", GUIDES / "deletion.md"
-    others = [page for page in sorted(GUIDES.glob("*.md")) if page not in (first, last, GUIDES / "quickstart.md")]
+    others = [page for page in sorted(GUIDES.glob("*.md")) if page not in (first, last, CONTAINERS, GUIDES / "quickstart.md")]
     selected = os.environ.get("MANUAL_PAGES", "").split()
     return [page for page in [first, *others, last] if BLOCK.search(page.read_text()) and (not selected or page.name in selected)]
 
 
 def transcripts() -> None:
-    """Each guide's commands work, and print what the guide shows."""
+    """The commands of each guide about Kubernetes work, and print what the guide shows."""
     if not admin.api.compute.find_flavor("node-large"):
         admin.api.compute.create_flavor(name="node-large", ram=3072, vcpus=3, disk=10)
     # Lists would show the templates of earlier steps.
@@ -131,4 +132,19 @@ def transcripts() -> None:
         follow(page)
 
 
-STEPS = [transcripts]
+def container_transcripts() -> None:
+    """So do those of the guide to containers, on a swarm of the driver `heat`."""
+    machines("restart", "heat", "heat-engine")
+    swarm = Cluster(demo, "apps")
+    swarm.create(demo.template("apps", "swarm", coe="swarm-mode"), "--node-count", "3")
+    # The nodes reach no registry.
+    for server in demo.api.compute.servers(name=swarm.show()["uuid"]):
+        for tag in ("1.36", "1.37"):
+            machines("exec", server.id, "docker", "tag", "busybox:1", f"busybox:{tag}")
+    follow(CONTAINERS)
+    # At least two of the three replicas are on workers, whose private addresses the members cannot reach.
+    execute(CONTAINERS, [Command([f"jeroboam container exec --replica {replica} site true"]) for replica in (1, 2, 3)])
+    swarm.delete()
+
+
+STEPS = [transcripts, container_transcripts]

@@ -174,6 +174,10 @@ pub(crate) fn openstack(arguments: &[&str]) -> Result<()> {
     run_groups(&["node_checks", "small_addons", "minors"])?;
     on_test_cloud(&["in", "env", "TEST_CLOUD_DRIVER=openstack", "python", "tests/machines/e2e.py"])?;
     drop(cloud);
+    // The guides' lists would show what another group leaves.
+    let cloud = test_cloud_up(&[])?;
+    run_groups(&["manual"])?;
+    drop(cloud);
     // The clients' steps change the members' configuration and the roles of the driver's user.
     conformance::install_clients()?;
     let cloud = test_cloud_up(&[])?;
