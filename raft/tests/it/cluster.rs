@@ -217,13 +217,21 @@ impl Cluster {
 
     /// All members have applied the same and have the same rows.
     pub(crate) async fn assert_equal(&self) {
-        let index = self.any().read_index(soon()).await.unwrap();
-        let mut digests = Vec::new();
-        for handle in self.handles() {
-            handle.wait_applied(index, soon()).await.unwrap();
-            digests.push(handle.digest().unwrap());
+        let deadline = soon();
+        loop {
+            let index = self.any().read_index(soon()).await.unwrap();
+            let mut digests = Vec::new();
+            for handle in self.handles() {
+                handle.wait_applied(index, soon()).await.unwrap();
+                digests.push(handle.digest().unwrap());
+            }
+            // An entry after the read index, such as a new leader's first, may have reached only some.
+            let is_same_index = digests.windows(2).all(|pair| pair[0].0 == pair[1].0);
+            if is_same_index || Instant::now() >= deadline {
+                assert!(digests.windows(2).all(|pair| pair[0] == pair[1]), "{digests:?}");
+                return;
+            }
         }
-        assert!(digests.windows(2).all(|pair| pair[0] == pair[1]), "{digests:?}");
     }
 }
 
