@@ -19,7 +19,7 @@ set_containerd_mirrors() {
 enable_registry_hosts() {
     local file=/etc/containerd/config.toml table='[plugins."io.containerd.grpc.v1.cri".registry]'
     ! reads_registry_hosts && ! grep -qF "$table" "$file" || return 0
-    systemctl stop containerd
+    begin_containerd_edit
     printf '\n%s\nconfig_path = "/etc/containerd/certs.d"\n' "$table" >>"$file"
 }
 
@@ -33,7 +33,7 @@ migrate_containerd_configuration() {
     present=$(configuration_version <"$file")
     [ "${latest:-0}" -ge 4 ] && [ "${present:-1}" -lt "$latest" ] || return 0
     containerd config migrate >"$file.new"
-    systemctl stop containerd
+    begin_containerd_edit
     mv "$file.new" "$file"
 }
 

@@ -115,7 +115,7 @@ install_encryption() {
 start_control_plane() {
     keep /var/lib/etcd
     mkdir -p /var/lib/etcd
-    clean_up
+    clean_up_master
     install_encryption
     [ -z "$KEYSTONE_AUTH" ] || write_keystone_auth_config
     [ "$START" = join ] || start_keepalived

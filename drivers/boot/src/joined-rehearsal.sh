@@ -48,7 +48,7 @@ boot() {
     local cause has_chart=true
     begin_boot
     start_containerd
-    clean_up
+    clean_up_master
     # This pulls the control plane's images, so the cluster also spends less time without this master.
     run_init_phase preflight
     # A chart brings its own plugins, once the node has joined.

@@ -10,9 +10,6 @@ can_join() {
         "https://$(endpoint)/api/v1/namespaces/kube-system/configmaps/kubelet-config"
 }
 
-# A worker has no containers of the control plane.
-kill_containers() { :; }
-
 recertify() {
     install_ca
     same_signer || renew_kubelet_certificate "$(endpoint)"

@@ -65,7 +65,7 @@ begin_boot() {
     previous_boot=$(cat "$folder/boot-id" 2>/dev/null || true)
     cat /proc/sys/kernel/random/boot_id >"$folder/boot-id"
     # Someone may have repaired the node since the last attempt.
-    [ -z "$previous_boot" ] || rm -f "$folder/containerd.dump"
+    [ -z "$previous_boot" ] || forget_containerd_settings
     # The next attempt would keep files that a power cut has truncated.
     sync "$folder" "$folder"/*
     start_heartbeat

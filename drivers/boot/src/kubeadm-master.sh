@@ -186,7 +186,7 @@ start_control_plane() {
     read -ra addresses <<<"$MASTERS"
     keep /var/lib/etcd
     mkdir -p /var/lib/etcd
-    clean_up
+    clean_up_master
     init_configuration "$1" >"$folder/init.yaml"
     [ -z "$KEYSTONE_AUTH" ] || write_keystone_auth_config
     if [ "$(metadata_value update_serial "$1")" != 0 ]; then

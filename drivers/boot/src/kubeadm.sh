@@ -55,14 +55,22 @@ prepare_host() {
     write_kubelet_patch
 }
 
-# Prints containerd's effective configuration. Each start of the program delays the boot, so the dump is kept until the file changes.
+# Prints containerd's effective configuration. Each start of the program delays the boot, so the dump is kept.
 containerd_settings() {
     local dump=$folder/containerd.dump
-    if [ ! -s "$dump" ] || [ ! "$dump" -nt /etc/containerd/config.toml ]; then
+    if [ ! -s "$dump" ]; then
         containerd config dump >"$dump.new" || return
         mv "$dump.new" "$dump"
     fi
     cat "$dump"
+}
+
+forget_containerd_settings() { rm -f "$folder/containerd.dump"; }
+
+# Comes before each change of containerd's configuration file.
+begin_containerd_edit() {
+    systemctl stop containerd
+    forget_containerd_settings
 }
 
 cgroup_driver() { if [[ $(containerd_settings) == *"SystemdCgroup = true"* ]]; then echo systemd; else echo cgroupfs; fi; }
@@ -103,7 +111,7 @@ set_containerd_environment() {
 
 set_containerd_registries() {
     if [ -n "$REGISTRY" ]; then
-        systemctl stop containerd
+        begin_containerd_edit
         # The sandbox image is containerd's setting, not kubeadm's.
         sed -i -E "s#^(\s*sandbox(_image)? *= *.).*/pause:#\1$REGISTRY/pause:#" /etc/containerd/config.toml
     fi
@@ -140,10 +148,14 @@ kill_containers() {
 # Undoes a failed kubeadm run. `kubeadm reset` would also erase etcd's data.
 clean_up() {
     systemctl stop kubelet
-    kill_containers kube-apiserver kube-controller-manager kube-scheduler etcd
     rm -rf /etc/kubernetes/manifests/*.yaml /etc/kubernetes/*.conf /var/lib/kubelet/pki
     # A power cut leaves new files empty, and kubeadm would not replace them.
     find "$pki" -type f -empty -delete
+}
+
+clean_up_master() {
+    clean_up
+    kill_containers kube-apiserver kube-controller-manager kube-scheduler etcd
 }
 
 # registration METADATA: the fields that InitConfiguration and JoinConfiguration share.
@@ -241,7 +253,7 @@ renew_kubelet_certificate() {
 
 # The first steps of every node's boot. Sets the caller's $metadata.
 begin_boot() {
-    rm -f "$folder/containerd.dump"
+    forget_containerd_settings
     check_image
     metadata=$(server_metadata) || fail "cannot read the server's metadata"
     adopt "$metadata"

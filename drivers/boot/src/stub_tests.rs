@@ -1,13 +1,7 @@
 //! Runs the boot scripts of Mesos and of a single Docker Engine, and single functions of a kubeadm node's.
 //! systemd and the image's programs are stubs; OpenSSL is real.
 
-use std::{
-    fs,
-    net::TcpListener,
-    os::unix::fs::PermissionsExt as _,
-    process::Command,
-    time::{Duration, SystemTime},
-};
+use std::{fs, net::TcpListener, os::unix::fs::PermissionsExt as _, process::Command};
 
 use certificates::CertificateAuthority;
 use tempfile::TempDir;
@@ -419,17 +413,14 @@ fn each_kubelet_gets_the_resolver_and_the_cgroup_driver_of_its_own_image() {
 fn containerd_is_asked_for_its_settings_again_only_after_a_change_or_a_failure() {
     let node = Node::with(&[]);
     node.write("etc/containerd/config.toml", "");
-    let path = node.root.path().join("etc/containerd/config.toml");
-    let configuration = fs::File::options().write(true).open(path).unwrap();
     let read = || node.call(&[COMMON, KUBEADM], "[ \"$(containerd_settings)\" = settings ]");
-    let dumps = || node.read("calls").lines().count();
-    configuration.set_modified(SystemTime::UNIX_EPOCH).unwrap();
+    let dumps = || node.read("calls").matches("config dump").count();
     node.stub("containerd", "echo part; exit 1");
     assert!(!read());
     node.stub("containerd", "echo settings");
     assert!(read() && read());
     assert_eq!(dumps(), 2);
-    configuration.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(1 << 33)).unwrap();
+    assert!(node.call(&[COMMON, KUBEADM], "REGISTRY=mirror INSECURE_REGISTRY= set_containerd_registries"));
     assert!(read());
     assert_eq!(dumps(), 3);
 }
