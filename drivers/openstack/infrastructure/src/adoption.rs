@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     client::MARK_KEY,
-    ledger::{Entry, Ledger, State},
+    ledger::{Entry, Ledger, State, mark},
     observation::{Health, Observation, Presence, Resource},
     report::Addresses,
     role::{Kind, Role},
@@ -207,9 +207,7 @@ impl Survey {
     /// Otherwise such a server's port would count as unused, and be deleted from a running node.
     fn require_marked_servers(&self, ledger: &Ledger, now_ms: u64) -> Result<(), String> {
         let Some(id) = self.strays.unmarked_servers.first() else { return Ok(()) };
-        // Only the serial and the time are part of a mark.
-        let role = Role::Server(NodeId { group: NO_NODE.to_owned(), index: 0 });
-        let mark = Entry::new(ledger.next_serial(), role, State::Ready, now_ms).mark(&self.cluster);
+        let mark = mark(&self.cluster, ledger.next_serial(), now_ms);
         Err(format!(
             "the server {id} uses a port of the cluster, but lacks its mark; if it is a node, run `openstack \
              server set --property '{MARK_KEY}={mark}' {id}`, and otherwise detach that port"

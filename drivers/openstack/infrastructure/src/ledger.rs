@@ -98,8 +98,12 @@ impl Entry {
     /// The text by which the resource is found while its ID is unknown. It has the time, because a restored
     /// backup repeats serials.
     pub fn mark(&self, cluster: &str) -> String {
-        format!("jeroboam.cluster={cluster} resource={}.{}", self.serial, self.intended_ms)
+        mark(cluster, self.serial, self.intended_ms)
     }
+}
+
+pub(crate) fn mark(cluster: &str, serial: u64, intended_ms: u64) -> String {
+    format!("jeroboam.cluster={cluster} resource={serial}.{intended_ms}")
 }
 
 /// The failures of a role since it last had a ready resource.
