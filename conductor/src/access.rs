@@ -28,7 +28,7 @@ use crate::{
 };
 
 impl Shared {
-    /// Reads a [`ClusterView`] and adds the cluster's CAs, ledger and node addresses if its driver uses them.
+    /// Reads a [`ClusterView`] and adds the cluster's CAs and ledger if its driver uses them.
     pub(crate) fn cluster_view(
         &self,
         view: &dyn View,
@@ -36,23 +36,17 @@ impl Shared {
         scope: Scope,
     ) -> Result<Option<ClusterView>, Fault> {
         let Some(cluster_view) = ClusterView::read(view, id, scope)? else { return Ok(None) };
-        Ok(Some(self.with_access(view, cluster_view)?))
+        Ok(Some(self.with_authorities(view, cluster_view)?))
     }
 
     /// Like [`Self::cluster_view`], with [`ClusterView::read_endpoint`].
     pub(crate) fn endpoint_view(&self, view: &dyn View, id: ClusterId) -> Result<Option<ClusterView>, Fault> {
         let Some(cluster_view) = ClusterView::read_endpoint(view, id)? else { return Ok(None) };
-        Ok(Some(self.with_access(view, cluster_view)?))
+        Ok(Some(self.with_authorities(view, cluster_view)?))
     }
 
-    fn with_access(&self, view: &dyn View, mut cluster_view: ClusterView) -> Result<ClusterView, Fault> {
+    fn with_authorities(&self, view: &dyn View, mut cluster_view: ClusterView) -> Result<ClusterView, Fault> {
         let id = cluster_view.cluster.id;
-        // Only there do members call the engine of each node.
-        if cluster_view.cluster.coe == "swarm-mode" {
-            let nodes = model::node::query::of_cluster(view, id)?;
-            cluster_view.desired.swarm_addresses =
-                nodes.into_iter().filter_map(|node| node.name.zip(node.address)).collect();
-        }
         if self.registry.secures(&cluster_view.desired) {
             let rotated = cluster_view
                 .open

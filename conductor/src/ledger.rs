@@ -1,6 +1,6 @@
 //! Gives provisioners access to their clusters' ledgers, and to the secrets that booting nodes need.
 
-use std::{fmt::Display, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt::Display, sync::Arc, time::Duration};
 
 use drivers_core::{Error, Registry, Trust, ledger::LedgerStore, tunnel::Tunnel};
 use model::{
@@ -9,6 +9,7 @@ use model::{
     command::{LedgerWrite, ProvisionerSecret, RowChange},
     id::ClusterId,
     ledger::{self, LedgerRow},
+    node,
     outcome::Class,
     ownership,
 };
@@ -130,6 +131,10 @@ impl LedgerStore for RaftLedger {
 
     async fn trust(&self, cluster: ClusterId) -> Result<Option<Trust>, Error> {
         trust::credentials(&self.registry, self.keyring.as_ref(), &self.secrets(cluster).await?).await
+    }
+
+    async fn node_addresses(&self, cluster: ClusterId) -> Result<BTreeMap<String, String>, Error> {
+        node::query::addresses(&*self.view().await?, cluster).map_err(failed)
     }
 
     async fn deferred_trust_url(&self, cluster: ClusterId) -> Result<Option<String>, Error> {

@@ -1,6 +1,6 @@
 //! Desired state: the parts of the model's records that a driver may see.
 
-use std::{collections::BTreeMap, net::IpAddr};
+use std::net::IpAddr;
 
 use labels::Labels;
 use model::{
@@ -45,8 +45,6 @@ pub struct DesiredCluster {
     pub access: Option<Access>,
     /// The way to the endpoint, if members have no route to it. Set only for connecting.
     pub tunnel: Option<Tunnel>,
-    /// The recorded addresses of a swarm's nodes by their names. They are floating IPs if the nodes have any.
-    pub swarm_addresses: BTreeMap<String, String>,
     /// The cluster's CAs, if its provisioner uses them.
     pub authorities: CertificateAuthorities,
     /// Whether the records say that it is not [awake](model::cluster::hibernation).
@@ -65,6 +63,12 @@ impl DesiredCluster {
     /// Returns its spec and template.
     pub fn subject(&self) -> Subject<'_> {
         Subject { cluster: &self.spec, template: &self.template }
+    }
+
+    /// Whether its API is behind a load balancer that was asked to have no floating IP.
+    pub fn has_private_balancer(&self) -> bool {
+        let has_floating_ip = labels::MASTER_LB_FLOATING_IP_ENABLED.boolean(&self.spec.labels);
+        self.spec.master_lb_enabled && matches!(has_floating_ip, Ok(Some(false)))
     }
 
     /// Returns the range of the network that the engine must create for its containers, if any.
@@ -113,7 +117,6 @@ impl DesiredCluster {
             engine_id: engine_id.map(str::to_owned),
             access: None,
             tunnel: None,
-            swarm_addresses: BTreeMap::new(),
             authorities: CertificateAuthorities::default(),
             is_hibernated: cluster.hibernation.is_some(),
             trust: None,

@@ -1,6 +1,6 @@
 //! The access of a provisioner to its cluster's [ledger](model::ledger), which the conductor provides.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use model::{command::RowChange, id::ClusterId, ledger::LedgerRow};
@@ -52,6 +52,11 @@ pub trait LedgerStore: Send + Sync {
     /// Returns Keystone's URL as nodes reach it, if the cluster's trust is deferred.
     async fn deferred_trust_url(&self, _cluster: ClusterId) -> Result<Option<String>, Error> {
         Ok(None)
+    }
+
+    /// Returns the recorded addresses of the cluster's nodes by name.
+    async fn node_addresses(&self, _cluster: ClusterId) -> Result<BTreeMap<String, String>, Error> {
+        Ok(BTreeMap::new())
     }
 
     /// Returns the way to the cluster's API, if its ledger has the row [`model::ledger::TUNNEL`].

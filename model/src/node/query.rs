@@ -1,5 +1,7 @@
 //! Queries for nodes.
 
+use std::collections::BTreeMap;
+
 use crate::{
     id::{ClusterId, NodeId},
     lookup::Page,
@@ -30,4 +32,9 @@ pub fn list(view: &(impl View + ?Sized), scope: Scope<'_>, page: &Page) -> Resul
 /// Returns the nodes of a cluster in order of creation.
 pub fn of_cluster(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<Vec<Node>, Fault> {
     record::page(view, Index::NodeByCluster, cluster.bytes(), &Page::ALL)
+}
+
+/// Returns the addresses of a cluster's nodes by name. They are floating IPs if the nodes have any.
+pub fn addresses(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<BTreeMap<String, String>, Fault> {
+    Ok(of_cluster(view, cluster)?.into_iter().filter_map(|node| node.name.zip(node.address)).collect())
 }

@@ -7,7 +7,6 @@ use model::{
     cluster::Cluster,
     command::ContainerCreate,
     container::{Container, port::ASSIGNED, serving::Endpoint},
-    id::ClusterId,
     member, node,
 };
 
@@ -64,7 +63,7 @@ pub(super) fn locate(view: &(impl View + ?Sized), containers: &mut [Container]) 
         for endpoint in on_nodes(container) {
             let nodes = match clusters.entry(cluster) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(unknown) => unknown.insert(addresses(view, cluster)?),
+                Entry::Vacant(unknown) => unknown.insert(node::query::addresses(view, cluster)?),
             };
             if let Some(address) = nodes.get(&endpoint.node) {
                 endpoint.host.clone_from(address);
@@ -81,12 +80,4 @@ pub(super) fn on_nodes(container: &mut Container) -> impl Iterator<Item = &mut E
         .iter_mut()
         .flat_map(|serving| &mut serving.endpoints)
         .filter(|endpoint| !endpoint.node.is_empty())
-}
-
-/// Returns the addresses of a cluster's nodes by name.
-fn addresses(view: &(impl View + ?Sized), cluster: ClusterId) -> Result<BTreeMap<String, String>, Error> {
-    Ok(node::query::of_cluster(view, cluster)?
-        .into_iter()
-        .filter_map(|node| node.name.zip(node.address))
-        .collect())
 }

@@ -7,30 +7,54 @@ use std::{
 };
 
 use bollard::models::Node;
-use drivers_core::Error;
+use drivers_core::{DesiredCluster, Error, ledger::LedgerHandle};
 use http::uri::Authority;
 use manifest::AddressPolicy;
+use model::id::ClusterId;
 
 use crate::docker::{Client, DockerConnector};
+
+/// The nodes' addresses in the cluster's records, by their names.
+type Recorded = BTreeMap<String, String>;
 
 /// Gives the clients for the engines on one swarm's nodes.
 #[derive(Clone, Debug)]
 pub(super) struct NodeClients {
-    pub(super) connector: Arc<DockerConnector>,
-    /// The nodes' addresses in the cluster's records, by their names.
-    pub(super) recorded: BTreeMap<String, String>,
+    connector: Arc<DockerConnector>,
+    cluster: ClusterId,
+    /// Has no store if the members reach the addresses that the swarm reports.
+    records: LedgerHandle,
 }
 
 impl NodeClients {
+    /// Only a swarm in a cloud has a ledger.
+    pub(super) fn new(connector: Arc<DockerConnector>, cluster: &DesiredCluster) -> Self {
+        // The members then have a route to the private network, and need none to the floating IPs.
+        let records =
+            if cluster.has_private_balancer() { LedgerHandle::default() } else { cluster.ledger.clone() };
+        Self { connector, cluster: cluster.id, records }
+    }
+
+    /// Scans the cluster's nodes, so a call that needs no node's engine leaves it out.
+    pub(super) async fn recorded(&self) -> Result<Recorded, Error> {
+        let Ok(store) = self.records.store() else { return Ok(Recorded::new()) };
+        store.node_addresses(self.cluster).await
+    }
+
     /// Returns `None` if the node has no usable address.
-    pub(super) fn of(&self, manager: &Client, node: &Node) -> Result<Option<Arc<Client>>, Error> {
-        let address = host_of(node, &self.recorded).and_then(|host| node_endpoint(manager.address(), host));
+    pub(super) fn of(
+        &self,
+        manager: &Client,
+        node: &Node,
+        recorded: &Recorded,
+    ) -> Result<Option<Arc<Client>>, Error> {
+        let address = host_of(node, recorded).and_then(|host| node_endpoint(manager.address(), host));
         address.map(|address| self.connector.client(&address, manager.access())).transpose()
     }
 }
 
 /// Prefers the recorded address, because a swarm in a cloud knows only those of its private network.
-fn host_of<'a>(node: &'a Node, recorded: &'a BTreeMap<String, String>) -> Option<&'a str> {
+fn host_of<'a>(node: &'a Node, recorded: &'a Recorded) -> Option<&'a str> {
     let name = node.description.as_ref().and_then(|description| description.hostname.as_ref());
     let reported = node.status.as_ref().and_then(|status| status.addr.as_ref());
     name.and_then(|name| recorded.get(name)).or(reported).map(String::as_str)
@@ -73,6 +97,18 @@ mod tests {
         for (name, expected) in [("minion-000000", "203.0.113.7"), ("minion-000001", "10.0.0.5")] {
             let node = serde_json::json!({"Description": {"Hostname": name}, "Status": {"Addr": "10.0.0.5"}});
             assert_eq!(host_of(&serde_json::from_value(node).unwrap(), &recorded), Some(expected));
+        }
+    }
+
+    #[test]
+    fn only_a_load_balancer_without_a_floating_ip_shows_a_route_to_the_private_network() {
+        for (has_balancer, label, expected) in
+            [(true, "false", true), (true, "true", false), (false, "false", false)]
+        {
+            let mut cluster = DesiredCluster::default();
+            cluster.spec.master_lb_enabled = has_balancer;
+            cluster.spec.labels.insert("master_lb_floating_ip_enabled".to_owned(), label.to_owned());
+            assert_eq!(cluster.has_private_balancer(), expected, "{has_balancer} {label}");
         }
     }
 

@@ -269,10 +269,7 @@ impl Connector for SwarmConnector {
         let manager = self.clients.client(address, cluster.access.as_ref())?;
         Ok(Arc::new(SwarmEngine {
             manager,
-            clients: NodeClients {
-                connector: Arc::clone(&self.clients),
-                recorded: cluster.swarm_addresses.clone(),
-            },
+            clients: NodeClients::new(Arc::clone(&self.clients), cluster),
             range: cluster.container_network(),
         }))
     }

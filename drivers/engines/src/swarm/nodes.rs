@@ -88,7 +88,7 @@ pub(super) async fn container_of(
         return Ok((Arc::clone(manager), id));
     }
     let node = inspect(manager, node).await?.unwrap_or_default();
-    let client = clients.of(manager, &node)?.ok_or_else(|| {
+    let client = clients.of(manager, &node, &clients.recorded().await?)?.ok_or_else(|| {
         Error::Refused(
             "the container runs on a node for which the swarm reports no usable IP address".to_owned(),
         )

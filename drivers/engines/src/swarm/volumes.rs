@@ -37,6 +37,7 @@ async fn machines(manager: &Arc<Client>, clients: &NodeClients) -> Result<Vec<Ma
     let docker = manager.docker()?;
     let own = own_id(manager).await?;
     let nodes = docker.list_nodes(None).await.map_err(|failure| manager_error(failure.into()))?;
+    let recorded = clients.recorded().await?;
     let mut machines = Vec::with_capacity(nodes.len());
     for node in nodes {
         if node.status.as_ref().and_then(|status| status.state) != Some(NodeState::READY) {
@@ -46,7 +47,7 @@ async fn machines(manager: &Arc<Client>, clients: &NodeClients) -> Result<Vec<Ma
         let engine = if own.as_ref() == Some(&id) {
             Arc::clone(manager)
         } else {
-            let Some(client) = clients.of(manager, &node)? else { continue };
+            let Some(client) = clients.of(manager, &node, &recorded)? else { continue };
             client
         };
         let takes_work = node.spec.and_then(|desired| desired.availability) == Some(Availability::ACTIVE);
