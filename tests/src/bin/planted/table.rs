@@ -192,7 +192,7 @@ pub(crate) const BUGS: [Bug; 21] = [
         name: "i7",
         what: "a node counts as booted before it has run a pod",
         place: "drivers/cloud/src/kubeadm.rs",
-        checks: &[sequence(7, "three: podless; node-labels")],
+        checks: &[sequence(7, "three: podless; worker-flavor")],
     },
     Bug {
         name: "i8",
