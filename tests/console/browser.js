@@ -120,8 +120,10 @@ export function storedToken(page) {
  * @param {Page} page
  */
 export async function assertLayout(page) {
-  const overflowing = await page.locator('html, dialog, .scroll').evaluateAll((all) => all.filter((part) => part.scrollWidth > part.clientWidth).length);
-  assert.deepEqual([overflowing, await page.locator('img:not(.brand img)').count(), await page.evaluate(() => 'injected' in window)], [0, 0, false]);
+  const overflowing = await page.locator('html, dialog, .scroll').evaluateAll((all) => all
+    .filter((part) => part.scrollWidth > part.clientWidth)
+    .map((part) => `${part.className || part.localName} needs ${part.scrollWidth} px, and has ${part.clientWidth}`));
+  assert.deepEqual([overflowing, await page.locator('img:not(.brand img)').count(), await page.evaluate(() => 'injected' in window)], [[], 0, false]);
 }
 
 /** @param {import('playwright-core').Locator} part */

@@ -200,6 +200,8 @@ test('long names wrap between their words, and no table is cut, at any width', a
   await settle();
   for (const width of [320, 768, 1024, 1280]) {
     await page.setViewportSize({ width, height: 800 });
+    // A page reads its data again before it takes the layout of a new width.
+    await until('the page fits the new width', () => assertLayout(page).then(() => true, () => false));
     await visit(page, '/clusters');
     await page.getByRole('table').getByRole('link', { name }).waitFor();
     await inspect(page, 'long-list');
