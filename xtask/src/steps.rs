@@ -70,6 +70,21 @@ impl Steps {
         unmatched.map_or(Ok(()), |(text, _)| bail!("no step's name contains {text:?}"))
     }
 
+    /// Like [`Self::prepare`], and runs also if only a step among `users` is selected.
+    pub(crate) fn prepare_for(
+        &self,
+        users: &[&str],
+        name: &str,
+        work: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
+        let mut tally = self.tally();
+        if tally.selection.keys().any(|text| users.iter().any(|user| user.contains(text))) {
+            tally.selection.insert(name.to_owned(), true);
+        }
+        drop(tally);
+        self.prepare(name, work)
+    }
+
     /// Like [`Self::prepare`], for a step for which any skip is a failure.
     pub(crate) fn require(&self, name: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
         self.prepare(name, || work().map_err(|error| anyhow!("{error:#}")))
@@ -277,6 +292,15 @@ mod tests {
         assert_eq!(steps.tally().skips.len(), 1);
         assert!(steps.require("linter", missing).is_err());
         assert!(steps.run("silent", || cmd!("sh -c 'exit 77'").run()).is_err());
+    }
+
+    #[test]
+    fn a_selected_step_gets_its_own_preparation_only() {
+        let (_directory, steps) = steps();
+        steps.select(&["matrix"]);
+        let fails = || -> Result<()> { bail!("it has run") };
+        assert!(steps.prepare_for(&["crash matrix"], "a build", fails).is_err());
+        steps.prepare_for(&["drivers"], "a cloud", fails).unwrap();
     }
 
     #[test]

@@ -22,6 +22,10 @@ const CLIENTS: &[&str] = &["magnum-2.17.0", "openstack-5.0.0"];
 const ON_CLUSTERS: &str = "binary(=drivers-it)";
 /// The tests on a real cloud have a step of their own too.
 const OTHERS: &str = "not (binary(=drivers-it) | test(real_cloud))";
+/// The names of steps that others prepare.
+const DRIVERS: &str = "the drivers on Kubernetes and Swarm";
+const MATRIX: &str = "crash matrix: 40 cells";
+const QUICK_CHAOS: &str = "chaos on real members";
 
 pub(crate) fn check() -> Result<()> {
     let steps = Steps::new(skips::CHECK);
@@ -70,8 +74,8 @@ fn full_steps(steps: &Steps, mut variables: Variables) -> Result<()> {
     })?;
     steps.run("licenses, duplicates and advisories", dependencies::check)?;
     steps.run("planted bugs", || planted(&[]))?;
-    steps.prepare("a member with fault points", cargo::build_faulty)?;
-    steps.prepare("two clients as published", || {
+    steps.prepare_for(&[MATRIX, QUICK_CHAOS], "a member with fault points", cargo::build_faulty)?;
+    steps.prepare_for(&["tests", QUICK_CHAOS], "two clients as published", || {
         clients::install(CLIENTS).map(|()| variables.extend(clients::variables()))
     })?;
     steps.run("tests", || nextest::run(&["-E", OTHERS], &variables))?;
@@ -125,7 +129,7 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
         let upgrade = || chaos(&release()?, variables, &["upgrade", "--previous", &cargo::previous(commit)?]);
         steps.run(&format!("upgrade from {commit}, rollback, upgrade"), upgrade)?;
     }
-    steps.run("chaos on real members", || chaos(&release()?, variables, &["quick"]))?;
+    steps.run(QUICK_CHAOS, || chaos(&release()?, variables, &["quick"]))?;
     let chaos = program("chaos");
     let campaign =
         |arguments: &str| cmd!("{chaos} --jeroboam").args([release()?]).args(arguments.split(' ')).run();
@@ -136,7 +140,7 @@ fn with_real_programs(steps: &Steps, variables: &Variables) -> Result<()> {
     })?;
     steps.run("combined faults: registers, 7 members", || campaign("faults --seeds 0..3 --members 7"))?;
     // Always the same cells, so that the result does not depend on luck; `make chaos` runs all of them.
-    steps.run("crash matrix: 40 cells", || cmd!("{chaos} matrix --sample 40 --seed 40").run())?;
+    steps.run(MATRIX, || cmd!("{chaos} matrix --sample 40 --seed 40").run())?;
     steps.run("interrupted procedures: 60 cases", || {
         let member = release()?;
         let previous = super::chaos::previous_for_procedures()?;
@@ -216,7 +220,7 @@ fn lint_and_build(steps: &Steps, programs: &[&str]) -> Result<(Cleanup<'static>,
 /// time out.
 fn tests_on_clusters(steps: &Steps, mut variables: Variables) -> Result<()> {
     let mut _kubernetes = Cleanup::default();
-    steps.prepare("a Kubernetes for the tests", || {
+    steps.prepare_for(&[DRIVERS], "a Kubernetes for the tests", || {
         let mut kubernetes = Kubernetes::shared()?;
         if let Err(error) = kubernetes.install(&["kubemark"]) {
             say!("{error:#}\nSKIPPED: that Kubernetes cannot be built here; 1.34 takes its place");
@@ -226,9 +230,9 @@ fn tests_on_clusters(steps: &Steps, mut variables: Variables) -> Result<()> {
         variables.extend(kubernetes.variables());
         Ok(())
     })?;
-    steps.prepare("an image for Swarm nodes", || node_image::swarm(false))?;
+    steps.prepare_for(&[DRIVERS], "an image for Swarm nodes", || node_image::swarm(false))?;
     variables.push(("JEROBOAM_TEST_SWARM", "1".to_owned()));
-    steps.run("the drivers on Kubernetes and Swarm", || nextest::run(&["-E", ON_CLUSTERS], &variables))
+    steps.run(DRIVERS, || nextest::run(&["-E", ON_CLUSTERS], &variables))
 }
 
 fn manual(steps: &Steps) -> Result<()> {
